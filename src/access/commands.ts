@@ -117,7 +117,7 @@ const TABLE: readonly (readonly [categories: string, commands: string])[] = [
       'debug(sleep) latency(doctor graph histogram history latest reset) shutdown slowlog(get len reset) ' +
       'cluster(addslots addslotsrange bumpepoch count-failure-reports delslots delslotsrange failover flushslots ' +
       'forget meet replicas replicate reset saveconfig set-config-epoch setslot slaves) ' +
-      'quoin.bucket(create drop update) quoin.cluster(failover move pause rebalance remove replace reshard) quoin.backup quoin.supervisor',
+      'quoin.bucket(create drop update) quoin.cluster(failover move pause raise-level rebalance remove replace reshard) quoin.backup quoin.supervisor',
   ],
 ];
 

@@ -4,6 +4,7 @@
  *
  * Invariant: a reader never reads past its end; malformed input throws `DecodeError` and nothing else.
  */
+import { FIRST_LEVEL } from './levels.js';
 
 export class DecodeError extends Error {
   override readonly name = 'DecodeError';
@@ -23,6 +24,8 @@ export function varintBytes(value: number): number {
 const LARGEST_STEP_BYTES = 16 * 1024 * 1024;
 
 export class ByteWriter {
+  /** The level of the readers: codecs leave out fields of higher levels. */
+  level = FIRST_LEVEL;
   #buffer: Buffer;
   #length = 0;
 

@@ -13,8 +13,10 @@
  * - a count is compared with the bytes that are left before its items are read, so a forged one costs no memory;
  * - the numbers of variants are append-only.
  */
+
 import { ByteReader, ByteWriter, DecodeError } from './bytes.js';
 import { invariant } from './errors.js';
+import { FIRST_LEVEL } from './levels.js';
 
 export interface Codec<Value> {
   /** No value takes fewer bytes. */
@@ -26,8 +28,10 @@ export interface Codec<Value> {
 /** A codec for each field, in the order of the bytes. */
 export type Fields<Message> = { readonly [Name in keyof Message]-?: Codec<Message[Name]> };
 
-export function encode<Value>(codec: Codec<Value>, value: NoInfer<Value>): Buffer {
+/** `level`: the one that the cluster uses, for a table with fields that are `fromLevel`. */
+export function encode<Value>(codec: Codec<Value>, value: NoInfer<Value>, level = FIRST_LEVEL): Buffer {
   const writer = new ByteWriter(256);
+  writer.level = level;
   codec.write(writer, value);
   return writer.take();
 }
@@ -159,6 +163,20 @@ export function optional<Value>(codec: Codec<Value>): Codec<Value | undefined> {
       if (value !== undefined) codec.write(writer, value);
     },
     read: (reader) => (flag.read(reader) ? codec.read(reader) : undefined),
+  };
+}
+
+/**
+ * A field that a later level has added. It is left out below that level, and undefined for a reader that finds no more bytes. So it
+ * must stand at the end of its message, and only the last such field may be undefined when it is written.
+ */
+export function fromLevel<Value>(level: number, codec: Codec<Value>): Codec<Value | undefined> {
+  return {
+    leastBytes: 0,
+    write(writer, value) {
+      if (writer.level >= level && value !== undefined) codec.write(writer, value);
+    },
+    read: (reader) => (reader.remainingBytes === 0 ? undefined : codec.read(reader)),
   };
 }
 

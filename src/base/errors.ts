@@ -258,6 +258,27 @@ export const ERRORS = {
     retriable: false,
     remedy: 'Check cluster.name and cluster.join: this peer belongs to another cluster.',
   },
+  WRONG_VERSION: {
+    resp: 'ERR',
+    http: 409,
+    definite: true,
+    retriable: false,
+    remedy: 'Start the node with a version that speaks the level of its cluster.',
+  },
+  LEVEL_TOO_LOW: {
+    resp: 'ERR',
+    http: 409,
+    definite: true,
+    retriable: false,
+    remedy: 'Complete the update of the cluster: `quoin cluster status` says what it waits for.',
+  },
+  UPDATE_INCOMPLETE: {
+    resp: 'ERR',
+    http: 409,
+    definite: true,
+    retriable: false,
+    remedy: 'Start every node with the new version, or remove those that are gone for good.',
+  },
   NODE_EXISTS: {
     resp: 'ERR',
     http: 409,

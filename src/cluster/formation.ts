@@ -2,6 +2,7 @@
  * How a new cluster forms: every first node introduces itself to all the others; once a node has heard all of them it computes
  * the first map, and all compute the same one. Where some are missing a majority decides which nodes are in it.
  */
+
 import { createHash } from 'node:crypto';
 import type { UserDescription } from '../access/user.js';
 import { QuoinError } from '../base/errors.js';
@@ -10,6 +11,7 @@ import type { BucketDescription } from '../store/types.js';
 import { described, mapVoters, storesData } from './arrangement.js';
 import { bucketFrom, isRefusal } from './bucket-policy.js';
 import { withPlaces } from './bucket-slots.js';
+import { firstLevel, withoutRelease } from './level-changes.js';
 import { keepsLogs, withLogReplicas } from './log-replicas.js';
 import { firstLogs, firstMapReplication } from './logs.js';
 import { type BucketSpecification, type ClusterMap, groupSizeOf, type NodeDescription } from './map.js';
@@ -25,9 +27,9 @@ export function firstMap(options: {
   readonly buckets: readonly BucketSpecification[];
   readonly users?: readonly UserDescription[];
 }): ClusterMap {
-  const nodes = [...options.nodes].sort((left, right) =>
-    left.id < right.id ? -1 : left.id > right.id ? 1 : 0,
-  );
+  const nodes = options.nodes
+    .map(withoutRelease)
+    .sort((left, right) => (left.id < right.id ? -1 : left.id > right.id ? 1 : 0));
   const storage = nodes.filter(storesData);
   checkRoles(nodes);
   const { groups: placed, slotOwners, nextGroup } = PLACEMENTS[options.placement](storage, options.replicas);
@@ -46,6 +48,7 @@ export function firstMap(options: {
     epoch: 1,
     clusterName: options.clusterName,
     clusterId: clusterIdOf(nodes),
+    ...firstLevel(options.nodes),
     nodes,
     groups: [{ id: 0, members: mapVoters([], nodes) }, ...groups],
     arrangement: { placement: options.placement, replicas: options.replicas, nextGroup },

@@ -77,6 +77,8 @@ export type MapChange =
   /** The same without that condition: logs of earlier versions have these changes. */
   | { readonly change: 'set-user'; readonly user: UserDescription }
   | { readonly change: 'remove-user'; readonly name: string }
+  /** All nodes speak this level; a lower one than before changes nothing. */
+  | { readonly change: 'raise-level'; readonly level: number }
   | ({ readonly change: 'replicas-filled'; readonly id: NodeId } & FilledReport);
 
 export type MapAnswer =
@@ -85,6 +87,7 @@ export type MapAnswer =
   | { readonly ok: true; readonly group: GroupDescription }
   | { readonly ok: true; readonly moves: readonly SlotMovement[] }
   | { readonly ok: true; readonly user: UserDescription }
+  | { readonly ok: true; readonly level: number }
   | { readonly ok: false; readonly code: ErrorCode; readonly message: string };
 
 /** The result of a change: its answer, and the changed parts of the map; none when the map stays as it is. */
@@ -127,6 +130,12 @@ export function unwrapUser(answer: MapAnswer): UserDescription {
 /** The planned movements in an answer; throws when the answer is an error. */
 export function unwrapMoves(answer: MapAnswer): readonly SlotMovement[] {
   if (answer.ok && 'moves' in answer) return answer.moves;
+  throw errorOf(answer);
+}
+
+/** The level in an answer; throws when the answer is an error. */
+export function unwrapLevel(answer: MapAnswer): number {
+  if (answer.ok && 'level' in answer) return answer.level;
   throw errorOf(answer);
 }
 

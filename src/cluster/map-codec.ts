@@ -1,7 +1,9 @@
 /**
  * The cluster map as bytes (JSON, slot owners as runs): for peers, for notes on disk and for `GET /v1/cluster`.
  */
+
 import { QuoinError } from '../base/errors.js';
+import { describeRelease, THIS_RELEASE } from '../base/levels.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import type { ClusterMap, OwnedSlots } from './map.js';
 
@@ -35,6 +37,34 @@ interface EncodedMap extends Omit<ClusterMap, 'slotOwners'> {
 
 const MAP_FORMAT = 1;
 
+/** Every field of a map decides something. A node that ignored one would act differently from the others. */
+const FIELDS: Readonly<Record<keyof EncodedMap, true>> = {
+  format: true,
+  epoch: true,
+  clusterName: true,
+  clusterId: true,
+  level: true,
+  nodes: true,
+  groups: true,
+  slots: true,
+  moves: true,
+  movesPausedSince: true,
+  foundingSlots: true,
+  buckets: true,
+  joined: true,
+  ambiguous: true,
+  logs: true,
+  decidedBy: true,
+  withoutRaft: true,
+  nextBucketId: true,
+  arrangement: true,
+  users: true,
+  nextOrdinal: true,
+  replicas: true,
+  history: true,
+  shardCounts: true,
+};
+
 export function encodeMap(map: ClusterMap): Buffer {
   const { slotOwners, ...rest } = map;
   const encoded: EncodedMap = { format: MAP_FORMAT, ...rest, slots: ownedRanges(slotOwners) };
@@ -67,6 +97,24 @@ function unreadable(cause?: unknown): QuoinError {
   return new QuoinError('CHECKPOINT_DAMAGED', 'the cluster map cannot be read', { cause });
 }
 
+function tooNew(what: string): QuoinError {
+  return new QuoinError(
+    'LOG_TOO_NEW',
+    `the cluster map has ${what} of a newer version; this is ${describeRelease(THIS_RELEASE)}`,
+    { remedy: 'Start this node with the version that the other nodes run.' },
+  );
+}
+
+/** The id of the cluster in the text of a map of any version. Undefined: the text is not a map. */
+export function clusterIdIn(text: string): unknown {
+  try {
+    const parsed: unknown = JSON.parse(text);
+    return isRecord(parsed) ? parsed.clusterId : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /** The bytes come from a peer or a disk that has checked them; anything but a map is still an error. */
 export function decodeMap(bytes: Buffer): ClusterMap {
   let encoded: unknown;
@@ -76,13 +124,10 @@ export function decodeMap(bytes: Buffer): ClusterMap {
     throw unreadable(error);
   }
   if (!isRecord(encoded) || typeof encoded.format !== 'number') throw unreadable();
-  if (encoded.format !== MAP_FORMAT) {
-    throw new QuoinError(
-      'LOG_TOO_NEW',
-      `the cluster map has format ${String(encoded.format)}, this program knows ${MAP_FORMAT}`,
-    );
-  }
+  if (encoded.format !== MAP_FORMAT) throw tooNew(`format ${encoded.format}`);
   if (!isMap(encoded)) throw unreadable();
+  const unknown = Object.keys(encoded).find((field) => !Object.hasOwn(FIELDS, field));
+  if (unknown !== undefined) throw tooNew(`the field '${unknown}'`);
   const { format: _, slots, ...rest } = encoded;
   const slotOwners = new Uint16Array(SLOT_COUNT);
   for (const { first, last, group } of slots) slotOwners.fill(group, first, last + 1);

@@ -2,8 +2,10 @@
  * The state machine of group 0: the cluster map and its changes. Every accepted change makes a new map with the next epoch; a
  * repeated change (same request id) gets its first answer.
  */
+
 import { QuoinError } from '../base/errors.js';
 import { createBucket, dropBucket, flushBucket, updateBucket } from './bucket-changes.js';
+import { raiseLevel } from './level-changes.js';
 import type { ClusterMap } from './map.js';
 import { type ChangeResult, type MapAnswer, type MapChange, refused } from './map-change.js';
 import { decodeMap, encodeMap } from './map-codec.js';
@@ -132,5 +134,15 @@ function resultOf(map: ClusterMap, change: MapChange): ChangeResult {
       return removeUsers(map, [change.name]);
     case 'replicas-filled':
       return replicasFilled(map, change.id, change);
+    case 'raise-level':
+      return raiseLevel(map, change.level);
+    default:
+      return refusedAsUnknown(change);
   }
+}
+
+/** Newer nodes refuse such a change too until the level has risen, so all replicas keep the same map. */
+function refusedAsUnknown(change: never): ChangeResult {
+  const { change: name } = change as MapChange;
+  return refused('LEVEL_TOO_LOW', `the change '${name}' needs a higher level than the cluster uses`);
 }

@@ -2,7 +2,9 @@
  * The cluster map: nodes, groups, slot owners and buckets; immutable, numbered by its epoch. In the managed topology Raft group 0
  * decides it; every peer frame has the sender's epoch, and a node that is behind asks for the newer map.
  */
+
 import type { UserDescription } from '../access/user.js';
+import type { Release } from '../base/levels.js';
 import type { PlacementName } from '../placement/index.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { BucketDescription, JoinedBucket } from '../store/types.js';
@@ -41,6 +43,8 @@ export interface NodeDescription {
   readonly positions?: readonly number[];
   /** The node's configuration for the whole cluster, which applies once all nodes have the same. Absent: the present arrangement. */
   readonly configured?: ConfiguredArrangement;
+  /** The release that the node runs, in its hellos. Maps do not keep it. */
+  readonly release?: Release;
 }
 
 /** An ordered list of nodes that hold the same slots. The order is the order of preference for leading. */
@@ -146,6 +150,8 @@ export interface ClusterMap {
   readonly epoch: number;
   readonly clusterName: string;
   readonly clusterId: string;
+  /** The level that the cluster uses (`base/levels.ts`). Absent: the first. */
+  readonly level?: number;
   readonly nodes: readonly NodeDescription[];
   readonly groups: readonly GroupDescription[];
   /** 16384 group ids. */

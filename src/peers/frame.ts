@@ -5,10 +5,14 @@
  * Every frame names its sender and the sender's map epoch, so that frames need no state of their link and a node that is behind
  * notices at once.
  */
-import { ByteReader, type ByteWriter, DecodeError } from '../base/bytes.js';
 
-/** Version 1 belongs to Quoin 0.1, whose nodes derive another state from the same log: they must not share a cluster with later ones. */
+import { ByteReader, type ByteWriter, DecodeError } from '../base/bytes.js';
+import { FIRST_LEVEL, levelOf } from '../base/levels.js';
+
+/** Versions 1 and 2 belong to Quoin 0.1 and 0.2, which know no levels: their nodes must not share a cluster with later ones. */
 const FRAME_VERSION = 3;
+/** As version 3, with a level above the first at the end of the header. Later releases keep both, so that any two can say hello. */
+const FRAME_VERSION_WITH_LEVEL = 4;
 
 const FIRST_PRINTABLE = 32;
 
@@ -108,11 +112,21 @@ export const MESSAGE = {
   /** A node asks for what the receiver reports about itself; and the answer. */
   reportWanted: 54,
   reportGiven: 55,
+  /** A node that may raise the level asks which release the receiver runs; and the answer. */
+  releaseWanted: 56,
+  releaseGiven: 57,
 } as const;
 
 export type MessageKind = (typeof MESSAGE)[keyof typeof MESSAGE];
 
-const LAST_KIND: number = Math.max(...Object.values(MESSAGE));
+/** The kinds that came after the first level, with their levels. They are not sent before the cluster has reached these. */
+export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = {};
+
+const KNOWN_KINDS: ReadonlySet<number> = new Set(Object.values(MESSAGE));
+
+function isKnownKind(kind: number): kind is MessageKind {
+  return KNOWN_KINDS.has(kind);
+}
 
 export interface FrameHeader {
   /** Hash of the cluster's id; 0 while the sender does not know it. */
@@ -123,27 +137,32 @@ export interface FrameHeader {
   /** Random id of the sender's data directory. */
   readonly incarnation: string;
   readonly epoch: number;
+  /** The level that the sender uses: nothing in the frame is of a higher one. Absent: the first. */
+  readonly level?: number;
 }
 
 export function encodeFrameHeader(writer: ByteWriter, header: FrameHeader): void {
-  writer.u8(FRAME_VERSION);
+  const level = levelOf(header);
+  writer.u8(level === FIRST_LEVEL ? FRAME_VERSION : FRAME_VERSION_WITH_LEVEL);
   writer.u32(header.clusterTag);
   writer.string(header.from);
   writer.string(header.boot);
   writer.string(header.incarnation);
   writer.varint(header.epoch);
+  if (level !== FIRST_LEVEL) writer.varint(level);
 }
 
 export function decodeFrameHeader(reader: ByteReader): FrameHeader {
   const version = reader.u8();
   // Text of any protocol begins with a greater byte.
   if (version >= FIRST_PRINTABLE) throw new DecodeError('the bytes are not a frame');
-  if (version !== FRAME_VERSION) throw new OtherFrameVersion(version);
+  if (version !== FRAME_VERSION && version !== FRAME_VERSION_WITH_LEVEL) throw new OtherFrameVersion(version);
   const clusterTag = reader.u32();
   const from = reader.string();
   const boot = reader.string();
   const incarnation = reader.string();
-  return { clusterTag, from, boot, incarnation, epoch: reader.varint() };
+  const header = { clusterTag, from, boot, incarnation, epoch: reader.varint() };
+  return version === FRAME_VERSION ? header : { ...header, level: reader.varint() };
 }
 
 /** The header of a frame; undefined when it cannot be read. */
@@ -169,16 +188,16 @@ export function endMessage(writer: ByteWriter, position: number): void {
   writer.patchU32(position, writer.lengthBytes - position - 4);
 }
 
-/** Calls `handle` for every message of a frame whose header has been read. */
+/** Calls `handle` for every message of a frame whose header has been read. Kinds of later releases are skipped. */
 export function decodeMessages(
   reader: ByteReader,
   handle: (kind: MessageKind, group: number, body: Buffer) => void,
 ): void {
   while (reader.remainingBytes > 0) {
     const kind = reader.u8();
-    if (kind === 0 || kind > LAST_KIND) throw new DecodeError(`message kind ${kind} is unknown`);
+    if (kind === 0) throw new DecodeError('no message has the kind 0');
     const group = reader.varint();
     const body = reader.raw(reader.u32());
-    handle(kind as MessageKind, group, body);
+    if (isKnownKind(kind)) handle(kind, group, body);
   }
 }

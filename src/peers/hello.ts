@@ -1,6 +1,7 @@
 /**
  * How two nodes introduce themselves when a link opens. JSON: it is rare, and readable in a capture.
  */
+import type { Release } from '../base/levels.js';
 import type { NodeDescription } from '../cluster/map.js';
 
 /** One start of a node. */
@@ -78,6 +79,8 @@ export interface Hello {
   /** The sender has no map, or one with another digest than it was told. */
   readonly wantsMap?: boolean | undefined;
   readonly node: NodeDescription;
+  /** The level that the sender uses. Absent: the first. */
+  readonly level?: number | undefined;
   /** Addresses of all the nodes that the sender's cluster is to form from, sorted. */
   readonly join: readonly string[];
   /** The settings behind the first map, in addition to the nodes: first nodes that disagree on them would compute different maps. */
@@ -117,7 +120,17 @@ function isNodeDescription(value: unknown): value is NodeDescription {
       (field) => typeof value[field] === 'string',
     ) &&
     typeof value.weight === 'number' &&
-    isTexts(value.roles)
+    isTexts(value.roles) &&
+    (value.release === undefined || isRelease(value.release))
+  );
+}
+
+function isRelease(value: unknown): value is Release {
+  return (
+    isRecord(value) &&
+    typeof value.version === 'string' &&
+    isCount(value.lowestLevel) &&
+    isCount(value.highestLevel)
   );
 }
 
@@ -172,7 +185,7 @@ export function decodeHello(bytes: Buffer): Hello | undefined {
   }
   if (!isRecord(parsed)) return undefined;
   const { clusterName, map, node, join, settings, wantsAnswer, knownIncarnation } = parsed;
-  const { mapDigest, wantsMap, to, refusal, entryRefusal, vote, starts, testimony } = parsed;
+  const { mapDigest, wantsMap, to, refusal, entryRefusal, vote, starts, testimony, level } = parsed;
   if (typeof clusterName !== 'string' || typeof map !== 'string' || typeof wantsAnswer !== 'boolean')
     return undefined;
   if (typeof settings !== 'string') return undefined;
@@ -188,6 +201,7 @@ export function decodeHello(bytes: Buffer): Hello | undefined {
     settings,
     wantsAnswer,
     knownIncarnation,
+    ...(isCount(level) ? { level } : {}),
     ...(typeof mapDigest === 'string' ? { mapDigest } : {}),
     ...(wantsMap === true ? { wantsMap } : {}),
     ...(typeof to === 'string' ? { to } : {}),

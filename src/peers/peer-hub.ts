@@ -7,14 +7,17 @@
  * - a frame is accepted only from a connection whose certificate names its sender, where connections have certificates;
  * - a frame is passed on only when it belongs to this cluster, comes from a node that the map knows with this incarnation, and
  *   from the process that represents that node (`speaker.ts`); only hellos are handled before that;
+ * - a frame names the level of its sender, and the receiver reaches that level before it handles anything but a hello;
  * - links are kept with the peers that `keepLinksTo` names, and opened to others when there is a message for them
  *   (`kept-links.ts`);
  * - a peer is declared dead (`onPeerDead`) only on evidence that its process is gone: an open link broke and a new dial was
  *   refused, or another process represents it now. A slow peer breaks no link and is left to time-outs.
  */
+
 import { parseAddress } from '../base/address.js';
 import { ByteReader, type ByteWriter, DecodeError } from '../base/bytes.js';
 import { returnFrameBuffer } from '../base/frame-buffers.js';
+import { FIRST_LEVEL, levelOf } from '../base/levels.js';
 import { hash32 } from '../base/slots.js';
 import type { Env, Link, LinkCloseReason, LinkEvents, Listener } from '../env/env.js';
 import type { NodeId } from '../protocol/log-core.js';
@@ -24,6 +27,7 @@ import {
   type FrameHeader,
   headerOf,
   MESSAGE,
+  MESSAGE_LEVELS,
   type MessageKind,
   OtherFrameVersion,
 } from './frame.js';
@@ -51,6 +55,8 @@ export interface PeerHandlers {
    * represents the peer, and that takes part in the cluster.
    */
   onHello(hello: Hello, speaks: boolean): boolean;
+  /** Any hello has arrived, possibly without the map that `onHello` needs. */
+  onIntroduced?(node: Hello['node'], speaks: boolean): void;
   /** No node can be reached at this address now; it is tried again. */
   onUnreachable?(address: string): void;
   /** Does the map have this node with this incarnation? */
@@ -58,6 +64,8 @@ export interface PeerHandlers {
   onMessage(from: NodeId, kind: MessageKind, group: number, body: Buffer): void;
   /** A frame showed that its sender has a newer map. */
   onNewerEpoch(from: NodeId, epoch: number): void;
+  /** A frame is of a higher level than this node's. False: the node cannot follow, and the frame is dropped. */
+  onHigherLevel?(from: NodeId, level: number): boolean;
   onPeerUp(node: NodeId): void;
   /** The link to this peer has ended: messages sent on it may be lost. */
   onPeerDown?(node: NodeId): void;
@@ -173,6 +181,12 @@ export class PeerHub {
       clusterTag: clusterId === '' ? 0 : hash32(Buffer.from(clusterId)),
       epoch,
     };
+  }
+
+  /** Sets the level for all further messages. Frames that have begun name the level before, so they are sent first. */
+  levelRises(level: number): void {
+    this.flush();
+    this.#header = { ...this.#header, level };
   }
 
   /** Dials addresses whose nodes are unknown, until `setPeers` has them. */
@@ -337,13 +351,15 @@ export class PeerHub {
 
   /** Starts a message to a peer: write its body, then call `endMessage`. Undefined: the peer cannot be reached now. */
   beginMessage(to: NodeId, kind: MessageKind, group: number): ByteWriter | undefined {
-    return this.#outboxTo(to, kind)?.begin(kind, group);
+    const writer = this.#outboxTo(to, kind)?.begin(kind, group);
+    if (writer !== undefined) writer.level = levelOf(this.#header);
+    return writer;
   }
 
-  /** Undefined: the peer cannot be reached now. */
+  /** Undefined: the peer cannot be reached now, or the cluster has not reached the level of this kind. */
   #outboxTo(to: NodeId, kind: MessageKind): PeerOutbox | undefined {
     const peer = this.#peers.get(to)?.peer;
-    if (peer === undefined) return undefined;
+    if (peer === undefined || (MESSAGE_LEVELS[kind] ?? FIRST_LEVEL) > levelOf(this.#header)) return undefined;
     this.#links.use(peer, kind);
     if (peer.isAsleep) this.#wake(peer, true);
     return peer.outbox.connected ? peer.outbox : undefined;
@@ -544,7 +560,7 @@ export class PeerHub {
         if (kind !== MESSAGE.piece) hasPiecesOnly = false;
         if (isOver) return;
         if (kind === MESSAGE.hello) isOver = !this.#receiveHello(body, header, belongs, source);
-        else if (!belongs) this.framesRefused++;
+        else if (!belongs || !this.#followsLevel(header)) this.framesRefused++;
         else if (kind !== MESSAGE.piece) this.#take(header.from, kind, group, body, source);
         else {
           const whole = assembler?.add(body);
@@ -563,6 +579,11 @@ export class PeerHub {
       this.framesRefused++;
       this.#endSource(source);
     }
+  }
+
+  #followsLevel({ from, level }: FrameHeader): boolean {
+    if (level === undefined || level <= levelOf(this.#header)) return true;
+    return this.#handlers.onHigherLevel?.(from, level) ?? true;
   }
 
   #take(from: NodeId, kind: MessageKind, group: number, body: Buffer, source: Source): void {
@@ -606,6 +627,7 @@ export class PeerHub {
   #receiveHello(body: Buffer, header: FrameHeader, belongs: boolean, source: Source): boolean {
     const { link, address } = source;
     const said = decodeHello(body);
+    if (said !== undefined) this.#handlers.onIntroduced?.(said.node, belongs);
     if (said?.refusal !== undefined && header.clusterTag === this.#header.clusterTag)
       this.#handlers.onRefused?.(header.from, said.refusal);
     const isForOther = said?.to !== undefined && said.to !== this.#self;

@@ -1,6 +1,8 @@
 /** Opens a data directory and starts the node that it belongs to. */
+
 import { formatAddress, splitAddress } from '../base/address.js';
 import { asError, QuoinError } from '../base/errors.js';
+import { type Release, THIS_RELEASE } from '../base/levels.js';
 import { FIRST_MAP_FILE, KnownMap } from '../cluster/known-map.js';
 import type { NodeDescription } from '../cluster/map.js';
 import { EngineHost } from '../engine/engine-host.js';
@@ -15,7 +17,7 @@ import { takeCopy } from './copied-directory.js';
 import { DAMAGED_STORE_FILE, isStoreDamage } from './damaged-store.js';
 import { RoomWatch } from './disk-room/room-watch.js';
 import { emptyDirectory } from './empty-directory.js';
-import { type Identity, openIdentity } from './identity.js';
+import { type Identity, openIdentity, openLevel, requireReadable } from './identity.js';
 import type { NodeDependencies } from './life.js';
 import { loadMemoryBuckets } from './memory-loading.js';
 import { Mirror } from './mirror/mirror.js';
@@ -76,6 +78,10 @@ async function openNode(
 ): Promise<Node> {
   const directory = configuration.node.dataDir;
   const { mirrorDir } = configuration.storage;
+  const { release: ownRelease = THIS_RELEASE } = dependencies;
+  // Even the lock writes a file.
+  for (const one of [directory, ...(mirrorDir === undefined ? [] : [mirrorDir])])
+    requireReadable(dependencies.env.disk, one, ownRelease);
   dependencies.env.disk.makeDirectory(directory);
   const lock = dependencies.env.disk.lock(directory);
   if (lock.weakness !== undefined)
@@ -139,7 +145,15 @@ async function openNode(
       syncsLater: configuration.storage.sync !== 'always',
       note: (name) => host.note(name),
     });
-    const identity = openIdentity(env, directory, configuration.node.id, configuration.cluster.name);
+    const identity = openIdentity(
+      env,
+      directory,
+      configuration.node.id,
+      configuration.cluster.name,
+      ownRelease,
+    );
+    const level = openLevel(env.disk, directory, identity, ownRelease, dependencies.logger);
+    const self = describe(configuration, identity, ownRelease);
     const open = (): WriteAheadLog =>
       openLog(env.disk, env.clock, `${directory}/log`, {
         sync: configuration.storage.sync,
@@ -165,7 +179,7 @@ async function openNode(
       repairedPlaces += await repairLog({
         env,
         logger: dependencies.logger,
-        self: describe(configuration, identity),
+        self,
         directory,
         address: configuration.listen.grpc,
         elsewhere: configuration.cluster.join,
@@ -206,7 +220,8 @@ async function openNode(
       configuration,
       { ...dependencies, env },
       {
-        self: describe(configuration, identity),
+        self,
+        level,
         log,
         mirror,
         roomWatch,
@@ -243,7 +258,7 @@ async function openNode(
   }
 }
 
-function describe(configuration: NodeConfiguration, identity: Identity): NodeDescription {
+function describe(configuration: NodeConfiguration, identity: Identity, release: Release): NodeDescription {
   const { node, listen, advertise } = configuration;
   const reachable = (address: string): string => formatAddress(advertise, splitAddress(address).port);
   return {
@@ -255,6 +270,7 @@ function describe(configuration: NodeConfiguration, identity: Identity): NodeDes
     zone: node.zone,
     weight: node.weight,
     incarnation: identity.incarnation,
+    release,
     ...(node.spare === true ? { spare: true } : {}),
     ...(node.virtualNodes === undefined ? {} : { virtualNodes: node.virtualNodes }),
     ...(node.positions === undefined ? {} : { positions: node.positions }),

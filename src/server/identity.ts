@@ -1,9 +1,25 @@
 /**
  * The owner of a data directory: the node's id and the incarnation, a random id written when the directory is created.
  * The same node with a new incarnation is one that has lost its disk, and with it its promises.
+ *
+ * The same file has the level of the directory, which covers all other files. So a release that cannot read them finds that out
+ * from this one, before it writes anything.
  */
+
 import { QuoinError } from '../base/errors.js';
+import {
+  describeRelease,
+  FIRST_LEVEL,
+  type LevelSource,
+  type Release,
+  speaksLevel,
+  THIS_RELEASE,
+  wrongVersion,
+} from '../base/levels.js';
+import type { Logger } from '../base/logger.js';
+import { NodeLevel } from '../base/node-level.js';
 import { sealJson, unsealJson } from '../base/sealed-json.js';
+import { FIRST_MAP_FILE } from '../cluster/known-map.js';
 import type { Disk, Env } from '../env/env.js';
 
 export interface Identity {
@@ -15,14 +31,85 @@ export interface Identity {
 }
 
 const IDENTITY_FILE = 'node.json';
-const IDENTITY_FORMAT = 1;
+/** Format 1 has no level. Quoin 0.1 and 0.2 refuse format 2. */
+const IDENTITY_FORMAT = 2;
 
-const REMEDY =
-  'This file never changes: undo the change, or put back node.json from any copy of this directory, however old.';
+const REMEDY = 'Undo the change, or put back node.json from any copy of this directory, however old.';
+
+type Contents = Readonly<Record<string, unknown>>;
+
+function levelIn(directory: string, { level, version }: Contents): LevelSource {
+  return {
+    name: `the data directory ${directory}`,
+    level: typeof level === 'number' ? level : FIRST_LEVEL,
+    version: typeof version === 'string' ? version : undefined,
+    isStored: true,
+  };
+}
+
+/** The directory of a node that never came into a cluster has nothing of any level. */
+function isInCluster(disk: Disk, directory: string): boolean {
+  return disk.exists(`${directory}/${FIRST_MAP_FILE}`);
+}
+
+/** The contents of the file; empty when it is missing or damaged. */
+function contentsIn(disk: Disk, directory: string): Contents {
+  const path = `${directory}/${IDENTITY_FILE}`;
+  if (!disk.exists(path)) return {};
+  const bytes = disk.read(path);
+  try {
+    return unsealJson(path, bytes, REMEDY)?.value ?? {};
+  } catch {
+    return {};
+  }
+}
+
+/** Throws `QuoinError` when this release cannot use the directory. Writes nothing. */
+export function requireReadable(disk: Disk, directory: string, release: Release = THIS_RELEASE): void {
+  const contents = contentsIn(disk, directory);
+  const { format } = contents;
+  if (typeof format !== 'number') return;
+  const stored = levelIn(directory, contents);
+  if (!speaksLevel(release, stored.level) && isInCluster(disk, directory))
+    throw wrongVersion(release, stored);
+  if (format > IDENTITY_FORMAT)
+    throw new QuoinError(
+      'LOG_TOO_NEW',
+      `${stored.name} has format ${format} of ${stored.version === undefined ? 'a newer version' : `Quoin ${stored.version}`}; this is ${describeRelease(release)}`,
+    );
+}
+
+/** The level with which a node starts in its directory. Each higher one is recorded there before it is used. */
+export function openLevel(
+  disk: Disk,
+  directory: string,
+  identity: Identity,
+  release: Release,
+  logger: Logger,
+): NodeLevel {
+  const nodeLevel = new NodeLevel(release, levelIn(directory, contentsIn(disk, directory)).level);
+  nodeLevel.addFollower({
+    levelRises(level) {
+      disk.replace(`${directory}/${IDENTITY_FILE}`, encodeIdentity(identity, level, release));
+      logger.info(
+        { clusterLevel: level },
+        'the level has risen: this node cannot go back to an older version',
+      );
+    },
+  });
+  return nodeLevel;
+}
 
 /** Reads the identity of a directory, or creates one in an empty directory. */
-export function openIdentity(env: Env, directory: string, nodeId: string, clusterName: string): Identity {
+export function openIdentity(
+  env: Env,
+  directory: string,
+  nodeId: string,
+  clusterName: string,
+  release: Release = THIS_RELEASE,
+): Identity {
   const { disk } = env;
+  requireReadable(disk, directory, release);
   disk.makeDirectory(directory);
   const path = `${directory}/${IDENTITY_FILE}`;
   if (!disk.exists(path)) {
@@ -36,17 +123,11 @@ export function openIdentity(env: Env, directory: string, nodeId: string, cluste
       );
     }
     const identity: Identity = { nodeId, incarnation: env.random.hex(16), clusterName };
-    disk.replace(path, encodeIdentity(identity));
+    disk.replace(path, encodeIdentity(identity, release.lowestLevel, release));
     return identity;
   }
   const { value, isSealed } = unsealJson(path, disk.read(path), REMEDY) ?? { value: {}, isSealed: false };
   const { format, nodeId: storedId, incarnation, clusterName: storedCluster } = value;
-  if (typeof format === 'number' && format > IDENTITY_FORMAT) {
-    throw new QuoinError(
-      'LOG_TOO_NEW',
-      `${path} has format ${format}, this program knows ${IDENTITY_FORMAT}`,
-    );
-  }
   if (typeof storedId !== 'string' || typeof incarnation !== 'string' || typeof storedCluster !== 'string') {
     throw new QuoinError('FOREIGN_DIRECTORY', `${path} is not a node's identity`);
   }
@@ -63,9 +144,12 @@ export function openIdentity(env: Env, directory: string, nodeId: string, cluste
     );
   }
   const identity: Identity = { nodeId, incarnation, clusterName };
-  if (isSealed) return identity;
-  disk.replace(path, encodeIdentity(identity));
-  return { ...identity, isOld: true };
+  const stored = levelIn(directory, value).level;
+  // The level of an earlier attempt to join must not get into the cluster with this node.
+  const level = isInCluster(disk, directory) ? stored : release.lowestLevel;
+  if (!isSealed || format !== IDENTITY_FORMAT || level !== stored)
+    disk.replace(path, encodeIdentity(identity, level, release));
+  return isSealed ? identity : { ...identity, isOld: true };
 }
 
 /** Returns the node to which a directory belongs, or undefined when it has no owner yet. */
@@ -75,6 +159,11 @@ export function ownerOf(disk: Disk, directory: string): string | undefined {
   return typeof nodeId === 'string' ? nodeId : undefined;
 }
 
-function encodeIdentity(identity: Identity): Buffer {
-  return sealJson({ format: IDENTITY_FORMAT, ...identity });
+/** `version`: the one that has brought the directory to its level. */
+function encodeIdentity(
+  { nodeId, incarnation, clusterName }: Identity,
+  level: number,
+  { version }: Release,
+): Buffer {
+  return sealJson({ format: IDENTITY_FORMAT, nodeId, incarnation, clusterName, level, version });
 }

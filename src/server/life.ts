@@ -4,8 +4,10 @@
  * Phases: starting → serving → stopping, or → failed after a disk failure or a broken invariant. A failed node acknowledges
  * nothing, and `reason` contains the cause.
  */
+
 import type { KnownUsers, UserDescription } from '../access/user.js';
 import { asError, invariant, QuoinError } from '../base/errors.js';
+import { levelOf, type Release } from '../base/levels.js';
 import type { Logger } from '../base/logger.js';
 import type { StoredMaps } from '../cluster/known-map.js';
 import type { ClusterMap } from '../cluster/map.js';
@@ -33,6 +35,8 @@ export interface NodeDependencies {
   readonly removeDiskStore?: () => void;
   /** Throws when this installation does not support the engine. */
   readonly checkEngine?: (kind: EngineKind) => void;
+  /** The release as which the node runs, for clusters of several releases in one process. Default: this one. */
+  readonly release?: Release | undefined;
   /** The protocols that replicate logs. Default: all. */
   readonly logProtocols?: readonly LogProtocol[] | undefined;
   /** Counts the clients of servers that open before the node. Default: the node makes its own. */
@@ -223,6 +227,7 @@ export class NodeLife implements Ticked {
     known.adopt(newest);
     this.isLeaving = isLeavingIn(newest, this.#resources.self.id);
     this.#guarded(() => {
+      this.#reachLevelOf(newest);
       this.#recover(newest, first);
       if (this.failure !== undefined) return;
       const nowMs = this.#env.clock.monotonicMs();
@@ -242,7 +247,8 @@ export class NodeLife implements Ticked {
       this.#leave(map);
       return;
     }
-    if (!known.adopt(map)) return;
+    if (levelOf(map) > this.parts.level.inUse) this.#guarded(() => this.#reachLevelOf(map));
+    if (this.failure !== undefined || !known.adopt(map)) return;
     this.noteActivity();
     this.isLeaving = isLeavingIn(map, this.#resources.self.id);
     this.#guarded(() => {
@@ -255,6 +261,10 @@ export class NodeLife implements Ticked {
       // A node that is recovering or waiting for others does not use the map yet.
       if (this.phase === 'serving') this.parts.follow(map);
     });
+  }
+
+  #reachLevelOf(map: ClusterMap): void {
+    this.parts.level.reach({ name: 'the cluster map', level: levelOf(map) });
   }
 
   /** Ends a node whose data the others have taken over. It continues to answer until it is stopped, so that no request fails. */

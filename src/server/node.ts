@@ -1,4 +1,5 @@
 /** A node: everything in one process of a cluster except the servers for clients, which use this interface. */
+
 import type { KnownUsers, UserDescription } from '../access/user.js';
 import { asError, QuoinError } from '../base/errors.js';
 import { placesOf } from '../base/key-places.js';
@@ -17,6 +18,7 @@ import type { Obstacle } from '../replication/obstacle.js';
 import type { TurnParticipant } from '../replication/pump.js';
 import type { EventualStatistics } from '../replication/quorum/statistics.js';
 import type { Request } from '../replication/request.js';
+import { refusalAtLevel } from '../store/command-levels.js';
 import { replicasAwaited } from '../store/replication/primary.js';
 import type { HottestSlot } from '../store/slots/slot-loads.js';
 import type { BucketDescription } from '../store/types.js';
@@ -27,6 +29,7 @@ import type { BackupProgress, BackupRequest } from './backup/index.js';
 import type { Channels } from './channels/channels.js';
 import { untilClean } from './cleaning.js';
 import type { NodeConfiguration } from './configuration/types.js';
+import type { LevelStatus } from './levels/cluster-level.js';
 import { type NodeDependencies, NodeLife } from './life.js';
 import type { NodeParts, NodeResources } from './parts.js';
 import { RateHistory } from './rates/rate-history.js';
@@ -35,13 +38,13 @@ import { notCoordinator, unavailable } from './refusals.js';
 import type { Reports } from './reports.js';
 import { ClientTraffic } from './traffic/client-traffic.js';
 import type { DiskStatus, MemberStatus, NodeCounters, NodeServer } from './types.js';
-import { VERSION } from './version.js';
 import type { Watch } from './watches/watch.js';
 import { keysWrittenSince, type LogPositions, positionsNow, type WrittenKeys } from './written-keys.js';
 
 export class Node implements NodeServer {
   readonly id: NodeId;
-  readonly version = VERSION;
+  readonly version: string;
+  readonly level: LevelStatus;
   readonly topology: TopologyName;
   readonly channels: Channels;
   readonly traffic: ClientTraffic;
@@ -62,6 +65,8 @@ export class Node implements NodeServer {
     this.#coordinates = resources.self.roles.includes('coordinator');
     this.#life = new NodeLife(configuration, dependencies, resources);
     this.#parts = this.#life.parts;
+    this.version = resources.level.release.version;
+    this.level = this.#parts.clusterLevel;
     this.channels = this.#parts.channels;
     this.reports = this.#parts.reports;
     this.rates = new RateHistory(this);
@@ -109,7 +114,7 @@ export class Node implements NodeServer {
   }
 
   submit(request: Request): void {
-    const { router } = this.#parts;
+    const { router, level } = this.#parts;
     this.#life.noteActivity();
     const ofBucket = this.traffic.ofBucket(request.bucket.id);
     if (request.definition.isWrite) {
@@ -123,7 +128,10 @@ export class Node implements NodeServer {
     else if (!this.#coordinates) request.completion.complete(notCoordinator(this.self(), this.#life));
     else {
       try {
-        router.submit(request);
+        const { definition, args, completion } = request;
+        const refusal = level.isBelowRelease ? refusalAtLevel(definition, args, level.inUse) : undefined;
+        if (refusal === undefined) router.submit(request);
+        else completion.complete(refusal);
       } catch (error) {
         this.#life.fail(asError(error));
       }

@@ -2,10 +2,12 @@
  * The parts of a node, and the order in which they run. A part holds references to the parts that it uses, so it is created after
  * them. `life.ts` decides when the parts start, work and end.
  */
+
 import type { UserDescription } from '../access/user.js';
 import { asError, QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
+import type { NodeLevel } from '../base/node-level.js';
 import { KnownMap } from '../cluster/known-map.js';
 import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { EngineHost } from '../engine/engine-host.js';
@@ -44,6 +46,7 @@ import { DamageLog } from './damage-log.js';
 import { DamageWatch } from './damage-watch.js';
 import { ClusterRoom } from './disk-room/cluster-room.js';
 import type { RoomWatch } from './disk-room/room-watch.js';
+import { ClusterLevel } from './levels/cluster-level.js';
 import type { NodeLife } from './life.js';
 import { Links } from './links.js';
 import { LoadMeter } from './load-meter.js';
@@ -70,6 +73,7 @@ export interface NodeResources {
   /** Number of damaged places in the log that were repaired at the start. */
   readonly repairedPlaces: number;
   readonly starts: Starts;
+  readonly level: NodeLevel;
   readonly engines: EngineHost;
   /** The users in the configuration. */
   readonly users: readonly UserDescription[];
@@ -96,6 +100,7 @@ export class NodeParts {
   readonly loads: SlotLoads;
   readonly histories: StoredHistories;
   readonly known: KnownMap;
+  readonly level: NodeLevel;
   readonly conditions: Conditions;
   readonly peers: PeerHub;
   readonly room: ClusterRoom;
@@ -117,6 +122,7 @@ export class NodeParts {
   readonly backups: Backups;
   readonly channels: Channels;
   readonly reports: Reports;
+  readonly clusterLevel: ClusterLevel;
   readonly watches: Watches;
   readonly continuity: Continuity;
   readonly messages: PeerMessages;
@@ -136,7 +142,7 @@ export class NodeParts {
     configuration: NodeConfiguration,
     env: Env,
     logger: Logger,
-    { self, log, starts, engines, mirror, roomWatch, logProtocols, users }: NodeResources,
+    { self, log, starts, level, engines, mirror, roomWatch, logProtocols, users }: NodeResources,
     life: NodeLife,
   ) {
     const { clock } = env;
@@ -170,6 +176,9 @@ export class NodeParts {
     // The events of links concern parts that are created later, so the listener looks them up here.
     const listener = new PeerListener(this, life, { self, clusterName: cluster.name, starts, logger });
     this.peers = new PeerHub(env, self.id, self.incarnation, listener);
+    this.level = level;
+    this.peers.levelRises(level.inUse);
+    level.addFollower(this.peers);
     this.room = new ClusterRoom({ self: self.id, clock, peers: this.peers, watch: roomWatch });
     this.time = new ClusterTime(self.id, this.peers.boot, clock.wallMs(), clock.monotonicMs());
     this.#heartbeats = new HeartbeatPace(cluster.heartbeatIntervalMs, this.time);
@@ -237,6 +246,7 @@ export class NodeParts {
       {
         ...replicated,
         disk,
+        level,
         histories: this.histories,
         heartbeats: this.#heartbeats,
         timing: this.#timing,
@@ -265,6 +275,7 @@ export class NodeParts {
     this.backups = new Backups(this);
     this.channels = new Channels(this);
     this.reports = new Reports(this);
+    this.clusterLevel = new ClusterLevel(this, life, cluster);
     this.watches = new Watches(this);
     this.scrubber = new Scrubber({
       clock,
@@ -303,6 +314,7 @@ export class NodeParts {
       this.backups,
       this.watches,
       this.topology,
+      this.clusterLevel,
       this.failovers,
       this.rebalancer,
       new PeriodicBalance({ ...this, everyMs: cluster.rebalanceEveryMs }, this.rebalancer),

@@ -1,7 +1,8 @@
 /** Handles the events of the node's links: peers that connect, introduce themselves and disappear, and their messages. */
+
 import { splitAddress } from '../base/address.js';
 import { DecodeError } from '../base/bytes.js';
-import { asError } from '../base/errors.js';
+import { asError, QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import { encodeMap } from '../cluster/map-codec.js';
@@ -10,12 +11,16 @@ import type { Hello } from '../peers/hello.js';
 import type { PeerHandlers } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { secondProcess } from '../topology/managed/own-entry.js';
+import { agreesWithHello, followFrame, isAtItsAddress } from './levels/level-gate.js';
 import type { NodeLife } from './life.js';
 import type { NodeParts } from './parts.js';
 import type { Starts } from './starts.js';
 
 /** Limit of impostors that are logged. */
 const MOST_IMPOSTORS = 100;
+
+/** The releases that know no levels, by the version of their frames. */
+const BEFORE_LEVELS: Readonly<Record<number, string>> = { 1: 'Quoin 0.1', 2: 'Quoin 0.2' };
 
 export interface PeerListenerOptions {
   readonly self: NodeDescription;
@@ -43,12 +48,13 @@ export class PeerListener implements PeerHandlers {
   }
 
   hello(peer: NodeId | undefined, wantsAnswer: boolean): Hello {
-    const { known, topology, continuity } = this.#parts;
+    const { known, topology, continuity, level } = this.#parts;
     const { self, clusterName, starts } = this.#options;
     return {
       clusterName,
       map: this.helloMap(),
       node: self,
+      level: level.inUse,
       join: topology.contacts,
       settings: topology.settings,
       wantsAnswer,
@@ -67,7 +73,25 @@ export class PeerListener implements PeerHandlers {
     return this.#encoded.text;
   }
 
+  onIntroduced(node: NodeDescription, speaks: boolean): void {
+    if (speaks || isAtItsAddress(this.#parts.known.current, node))
+      this.#parts.clusterLevel.releases.note(node);
+  }
+
   onHello(hello: Hello, speaks: boolean): boolean {
+    const { clusterName } = this.#options;
+    if (hello.clusterName === clusterName && !agreesWithHello(this.#parts, this.#life, hello, speaks))
+      return hello.wantsAnswer || hello.wantsMap === true;
+    try {
+      return this.#receiveHello(hello, speaks);
+    } catch (error) {
+      if (!(error instanceof QuoinError) || error.code !== 'LOG_TOO_NEW') throw error;
+      this.#life.fail(error);
+      return false;
+    }
+  }
+
+  #receiveHello(hello: Hello, speaks: boolean): boolean {
     const { known, topology, continuity } = this.#parts;
     const { self, clusterName, logger } = this.#options;
     if (known.current !== undefined && hello.clusterName === clusterName) {
@@ -105,6 +129,10 @@ export class PeerListener implements PeerHandlers {
 
   onNewerEpoch(from: NodeId): void {
     this.#parts.topology.newerMapSeen(from);
+  }
+
+  onHigherLevel(from: NodeId, level: number): boolean {
+    return followFrame(this.#parts, this.#life, from, level);
   }
 
   onPeerUp(peer: NodeId): void {
@@ -186,12 +214,14 @@ export class PeerListener implements PeerHandlers {
     );
   }
 
-  onOtherVersion(address: string): void {
+  onOtherVersion(address: string, frameVersion: number): void {
     if (this.#metOtherVersion) return;
     this.#metOtherVersion = true;
+    const other = BEFORE_LEVELS[frameVersion] ?? 'another version of Quoin';
+    const { version } = this.#parts.level.release;
     this.#options.logger.error(
       { address },
-      'a node of another version of Quoin was refused: stop all nodes of the cluster, then start them with the same version',
+      `a node of ${other} was refused, because it cannot share a cluster with Quoin ${version}: stop all nodes of the cluster one last time, then start them with ${version}. Later updates go node by node`,
     );
   }
 

@@ -1,4 +1,5 @@
 /** The interface of a node for its client servers (`src/api`), for embedding programs and for the simulator's workloads. */
+
 import type { KnownUsers, UserDescription } from '../access/user.js';
 import type {
   BucketChanges,
@@ -23,6 +24,7 @@ import type { RingPlace } from '../topology/topology.js';
 import type { BackupProgress, BackupRequest } from './backup/index.js';
 import type { Channels } from './channels/channels.js';
 import type { RoomState } from './disk-room/room-watch.js';
+import type { LevelStatus } from './levels/cluster-level.js';
 import type { RateHistory } from './rates/rate-history.js';
 import type { Measure, MoveProgress, RebalancePlan } from './rebalancing/types.js';
 import type { Reports } from './reports.js';
@@ -99,6 +101,8 @@ export interface DiskStatus {
 export interface NodeServer {
   readonly id: NodeId;
   readonly version: string;
+  /** The level that the cluster uses, and the releases of its nodes. */
+  readonly level: LevelStatus;
   readonly topology: TopologyName;
   /** Publish/subscribe over the whole cluster. */
   readonly channels: Channels;

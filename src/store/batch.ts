@@ -10,12 +10,17 @@
  * A payload without sub-batches is a tick: it only advances the group's time. Format 1 has the same bytes, but its commands write other
  * versions (`log-versions.ts`). Entries that begin with 2 move slots.
  *
+ * A batch has the level of the node that proposes it. From level 2 on the mark of that level replaces the format. Its commands run at
+ * that level, and the first batch of a level raises the level of the log.
+ *
  * Invariants: the format is pinned by a golden test and numbers are append-only; malformed bytes give `DecodeError`,
  * which stops the replica, because skipping a command would let it diverge.
  */
+
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
 import { invariant } from '../base/errors.js';
 import type { KeyPlaces } from '../base/key-places.js';
+import { FIRST_LEVEL, levelOfMark, markOfLevel } from '../base/levels.js';
 import { LIMITS } from '../base/limits.js';
 import { surround } from '../base/room-around.js';
 import { integerText } from './arguments.js';
@@ -148,8 +153,8 @@ export class BatchBuilder {
     this.#subBatchCount = 0;
   }
 
-  /** Returns the payload with the leader's time, and begins the next one. */
-  take(nowMs: number): Buffer {
+  /** Returns the payload with the leader's time and level, and begins the next one. */
+  take(nowMs: number, level = FIRST_LEVEL): Buffer {
     if (this.#commandCount === 0) this.#writeHeader();
     this.#closeSubBatch();
     this.#writer.patchU32(1, nowMs % TWO_TO_32);
@@ -157,7 +162,9 @@ export class BatchBuilder {
     this.#commandCount = 0;
     this.#session = '';
     this.#nextSequence = -1;
-    return this.#large === undefined ? this.#writer.take() : this.#takeLarge(this.#large);
+    const payload = this.#large === undefined ? this.#writer.take() : this.#takeLarge(this.#large);
+    if (level !== FIRST_LEVEL) payload[0] = markOfLevel(level);
+    return payload;
   }
 
   #takeLarge(large: Buffer): Buffer {
@@ -175,9 +182,9 @@ export function stampAgain(payload: Buffer, nowMs: number): void {
   payload.writeUInt32LE(Math.floor(nowMs / TWO_TO_32), 5);
 }
 
-/** A payload that only advances the group's time. */
-export function encodeTick(nowMs: number): Buffer {
-  return new BatchBuilder().take(nowMs);
+/** A payload that only advances the group's time and level. */
+export function encodeTick(nowMs: number, level = FIRST_LEVEL): Buffer {
+  return new BatchBuilder().take(nowMs, level);
 }
 
 /** Arguments of `quoin.expire` and `quoin.evict` for keys that were found. `places`: of the keys in their bucket. */
@@ -200,6 +207,7 @@ export function expiryArguments(
 export class BatchCursor {
   readonly #reader: ByteReader;
   readonly timeMs: number;
+  readonly level: number;
   /** The payload has format 1: the versions of its commands are computed from its index. */
   readonly countsVersions: boolean;
   #remaining = 0;
@@ -227,7 +235,8 @@ export class BatchCursor {
     if (reader.remainingBytes < COMMANDS_HEADER_BYTES)
       throw new DecodeError('a batch is shorter than its header');
     const format = reader.u8();
-    if (format !== FORMAT && format !== COUNTING_FORMAT)
+    this.level = levelOfMark(format) ?? FIRST_LEVEL;
+    if (this.level === FIRST_LEVEL && format !== FORMAT && format !== COUNTING_FORMAT)
       throw new DecodeError(`batch format ${format} is not known`);
     this.countsVersions = format === COUNTING_FORMAT;
     this.timeMs = readU64(reader);

@@ -2,6 +2,7 @@
  * Runs single commands in the buckets of a group, with a version and a time of its log. The state machine decides which commands
  * run, and handles their replies.
  */
+import { FIRST_LEVEL, levelOf } from '../base/levels.js';
 import { RecordDamaged } from '../engine/damage.js';
 import { checkArity } from './arguments.js';
 import { Refusal } from './collections/refusal.js';
@@ -38,9 +39,10 @@ export interface CommandRunnerHost {
 }
 
 export class CommandRunner {
-  /** Version and time for the present command. */
+  /** Version, time and level for the present command. */
   version = 0;
   logTimeMs = 0;
+  level = FIRST_LEVEL;
   /** The slot of the present command, or `NO_SLOT`. */
   slot = NO_SLOT;
   /** The functions for control commands. */
@@ -108,6 +110,7 @@ export class CommandRunner {
       // Control commands run before their bucket is open; all others need it.
       if (definition.internal !== true || definition.scope !== 'all-groups') return unknownBucket(bucketId);
       this.#closedContext.nowMs = this.logTimeMs;
+      this.#closedContext.level = this.level;
       return definition.execute(this.#closedContext, args);
     }
     const use = definition.peeks === true ? PEEKED : COUNTED;
@@ -116,6 +119,7 @@ export class CommandRunner {
     if (token !== NO_TOKEN) open.keyspace.noteToken(args[0]!, token);
     open.context.nowMs = this.logTimeMs;
     open.context.seed = this.version;
+    open.context.level = this.level;
     try {
       const isWhole = reading || definition.internal === true || !open.keyspace.hasDamage;
       if (isWhole) return definition.execute(open.context, args);
@@ -128,8 +132,9 @@ export class CommandRunner {
 
   #runNested(bucketId: number, commandId: number, args: readonly Buffer[]): Reply {
     const definition = commandById(commandId);
-    if (definition === undefined || definition.scope !== 'keys' || definition.name === 'quoin.exec')
-      return NOT_IN_TRANSACTION;
+    // Replicas of an older release do not know a command of a higher level.
+    if (definition === undefined || levelOf(definition) > this.level) return NOT_IN_TRANSACTION;
+    if (definition.scope !== 'keys' || definition.name === 'quoin.exec') return NOT_IN_TRANSACTION;
     const wrongArity = checkArity(definition, args.length);
     if (wrongArity !== undefined) return wrongArity;
     const slot = slotOfKeys(this.#buckets.placesOf(bucketId), definition, args);
@@ -137,17 +142,19 @@ export class CommandRunner {
     return this.run(bucketId, definition, args, NO_TOKEN, false);
   }
 
-  /** Runs a command of an earlier entry, with that entry's version and time. */
-  runLate({ version, timeMs, slot, bucketId, definition, args }: LateCommand): Reply {
-    const present = { version: this.version, logTimeMs: this.logTimeMs };
+  /** Runs a command of an earlier entry, with that entry's version, time and level. */
+  runLate({ version, timeMs, level, slot, bucketId, definition, args }: LateCommand): Reply {
+    const present = { version: this.version, logTimeMs: this.logTimeMs, level: this.level };
     this.version = version;
     this.logTimeMs = timeMs;
+    this.level = level;
     this.slot = slot;
     try {
       return this.run(bucketId, definition, args, NO_TOKEN, false);
     } finally {
       this.version = present.version;
       this.logTimeMs = present.logTimeMs;
+      this.level = present.level;
     }
   }
 

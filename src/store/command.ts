@@ -105,6 +105,8 @@ export interface ExecutionContext {
   /** The group's time: the leader's clock as recorded in the log (writes), or the leader's present clock (reads). */
   readonly nowMs: number;
   readonly bucketId?: number;
+  /** The level of the command's entry, the same on all replicas: behaviour that has changed depends on it. Absent: the first. */
+  readonly level?: number;
   /** A number that differs between reads: the only randomness for a read. */
   readonly seed?: number;
   /** Absent where commands run on a key space without a group. */
@@ -166,6 +168,8 @@ export interface CommandDefinition {
   readonly name: string;
   /** Identifies the command in the log: never changed, never reused. */
   readonly id: number;
+  /** The level of the cluster from which it may be used (`base/levels.ts`). Absent: the first. */
+  readonly level?: number;
   /** Number of words including the name; negative = at least this many. As in Redis. */
   readonly arity: number;
   readonly flags: readonly CommandFlag[];

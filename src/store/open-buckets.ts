@@ -7,6 +7,7 @@
  *   their first record, on each replica by itself;
  * - keys that a snapshot brings before the log has opened their bucket are kept separately, and commands cannot see them.
  */
+
 import {
   elementsIdOf,
   isOfElements,
@@ -15,6 +16,7 @@ import {
   placesOf,
   SPREAD,
 } from '../base/key-places.js';
+import { FIRST_LEVEL } from '../base/levels.js';
 import { firstTokenOfSlot, slotOfToken } from '../base/slots.js';
 import type { Engine } from '../engine/types.js';
 import { ElementSpace } from './collections/element-space.js';
@@ -32,6 +34,7 @@ import type { BucketDescription, LogEngineProvider, MovedRecord } from './types.
 export interface CommandContext extends ExecutionContext {
   nowMs: number;
   seed: number;
+  level: number;
 }
 
 export interface OpenBucket {
@@ -127,7 +130,7 @@ export class OpenBuckets {
 
   contextOf(keyspace: ExecutionContext['keyspace'], bucketId: number): CommandContext {
     const { control, scripts } = this.#host;
-    return { keyspace, bucketId, control, scripts, nowMs: 0, seed: 0 };
+    return { keyspace, bucketId, control, scripts, nowMs: 0, seed: 0, level: FIRST_LEVEL };
   }
 
   /** Opens a bucket with the keys in its engine, or changes its description. */

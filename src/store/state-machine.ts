@@ -6,16 +6,20 @@
  *
  * Invariants:
  * - `apply` depends on state and entry alone: no clock, no chance, no cluster map;
+ * - an entry or a head of a level that this node does not speak stops it, before anything of them is used;
  * - a write of a session happens once, however often it stands in the log;
  * - versions grow (`log-versions.ts`), also when slots come from a group that was further;
  * - a command on a slot that is not the group's changes nothing, and is not remembered;
  * - a slot that is missing here (`slots/missing-slots.ts`) is neither read nor written, until it has been copied from another replica;
  * - reads change nothing, those that stand in an entry included, and so need not run where no request waits for the reply.
  */
+
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
 import { invariant } from '../base/errors.js';
 import { ownerIdOf } from '../base/key-places.js';
+import { FIRST_LEVEL, levelOfMark, markOfLevel } from '../base/levels.js';
 import { LIMITS } from '../base/limits.js';
+import { NodeLevel } from '../base/node-level.js';
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
 import { RecordDamaged, startOfLostRange } from '../engine/damage.js';
 import type { Engine } from '../engine/types.js';
@@ -85,6 +89,8 @@ export interface StateMachineOptions {
   readonly copies?: RecordCopies;
   /** The same; absent: no bucket keeps its history on disk. */
   readonly histories?: StoredHistories;
+  /** The same. */
+  readonly nodeLevel?: NodeLevel;
 }
 
 export function createStateMachine(options: StateMachineOptions): GroupStateMachine {
@@ -139,6 +145,8 @@ class StateMachine implements GroupStateMachine {
   readonly contents: SlotContents;
   readonly feed: ChangeFeed;
   isAlone = false;
+  level = FIRST_LEVEL;
+  readonly #nodeLevel: NodeLevel;
   readonly #sessions = new SessionTable();
   readonly #loads: SlotLoads | undefined;
   readonly #removed: RemovedVersions = new RemovedVersions(() => this.#runner.version);
@@ -172,6 +180,7 @@ class StateMachine implements GroupStateMachine {
     const { group, logNumber = group, histories } = options;
     this.group = group;
     this.#loads = options.loads;
+    this.#nodeLevel = options.nodeLevel ?? new NodeLevel();
     this.#copies = options.copies ?? new RecordCopies();
     this.feed = new ChangeFeed(() => this.#runner.version, histories && { histories, logNumber });
     const holders = options.holders ?? new SlotHolders();
@@ -308,6 +317,8 @@ class StateMachine implements GroupStateMachine {
       return replies;
     }
     const cursor = new BatchCursor(payload);
+    if (cursor.level > this.level) this.#reachLevel(cursor.level, 'an entry');
+    this.#runner.level = cursor.level;
     this.#advanceTime(cursor.timeMs);
     const { version: latest, logTimeMs } = this.#runner;
     this.#runner.version = cursor.countsVersions
@@ -350,6 +361,11 @@ class StateMachine implements GroupStateMachine {
       this.#runner.version++;
     }
     return replies;
+  }
+
+  #reachLevel(level: number, what: string): void {
+    this.#nodeLevel.reach({ name: what, level });
+    this.level = level;
   }
 
   /** Why a read of this slot cannot be answered here. */
@@ -539,6 +555,7 @@ class StateMachine implements GroupStateMachine {
     context.nowMs = effectiveMs;
     this.#readSeed = (this.#readSeed + 1) | 0;
     context.seed = this.#readSeed;
+    context.level = this.#nodeLevel.inUse;
     let reply: Reply;
     try {
       reply = definition.execute(context, args);
@@ -599,6 +616,7 @@ class StateMachine implements GroupStateMachine {
 
   encodeHead(): Buffer {
     const writer = new ByteWriter(1024);
+    if (this.level !== FIRST_LEVEL) writer.u8(markOfLevel(this.level));
     writer.u8(this.#sources.isEmpty ? UNSCRIPTED_HEAD_FORMAT : HEAD_FORMAT);
     writer.varint(this.#runner.version);
     this.#versions.write(writer);
@@ -627,7 +645,10 @@ class StateMachine implements GroupStateMachine {
   /** `isOwn`: this replica has encoded the head. */
   #restore(bytes: Buffer, isOwn: boolean): void {
     const reader = new ByteReader(bytes);
-    const format = reader.u8();
+    const first = reader.u8();
+    const level = levelOfMark(first);
+    this.#reachLevel(level ?? FIRST_LEVEL, isOwn ? 'the checkpoint' : 'a snapshot');
+    const format = level === undefined ? first : reader.u8();
     if (format < FIRST_HEAD_FORMAT || format > HEAD_FORMAT)
       throw new DecodeError(`head format ${format} is not known`);
     this.#removed.clear();
@@ -799,6 +820,7 @@ class StateMachine implements GroupStateMachine {
     this.#sessions.clear();
     this.#sources.clear();
     this.#isEmptied = true;
+    this.level = FIRST_LEVEL;
     this.#runner.logTimeMs = 0;
     this.#index = 0;
     this.#runner.version = 0;

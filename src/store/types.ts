@@ -208,6 +208,8 @@ export interface GroupStateMachine {
   readonly damagedRecords: DamagedRecords;
   /** Digests of the slots, for comparing replicas. */
   readonly contents: SlotContents;
+  /** The highest level of any applied entry. The state has nothing of a higher one. */
+  readonly level: number;
   /** There is no other replica: a damaged record is lost. */
   isAlone: boolean;
   /** Runs scripts, and knows their sources. */

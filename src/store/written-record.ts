@@ -40,7 +40,10 @@ export function valueWrittenBy(
     for (let at = 0; at <= position; at++) if (!cursor.next()) return undefined;
     const definition = commandById(cursor.commandId);
     if (cursor.bucketId !== bucketId || definition?.isWrite !== true) return undefined;
-    definition.execute({ keyspace, nowMs: cursor.timeMs, bucketId, seed: 0 }, cursor.args);
+    definition.execute(
+      { keyspace, nowMs: cursor.timeMs, bucketId, seed: 0, level: cursor.level },
+      cursor.args,
+    );
   } catch (error) {
     // An entry that is not a batch has written nothing.
     if (error instanceof LooksBack || error instanceof DecodeError) return undefined;

@@ -168,6 +168,8 @@ export interface Topology extends MessageReceiver {
   readonly nodes: NodeAdministration;
   readonly slots: SlotAdministration;
   readonly users: UserAdministration;
+  /** Raises the level in the map. The caller has made sure that all nodes speak it. */
+  raiseLevel(level: number): Promise<void>;
   /** Called with each new map: chooses the nodes to which this node keeps links. Absent: all others. */
   keepLinks?(): void;
   /** This node's place on the ring, according to its neighbours. Absent: this topology has no ring. */

@@ -71,6 +71,7 @@ describe('a configuration', () => {
         placement: 'balanced',
         leaseReads: false,
         replaceAfterMs: 0,
+        raiseLevelAfterMs: 10_000,
         rebalanceEveryMs: 0,
         moveBytesPerSecond: 16 * 2 ** 20,
         electionTimeoutMs: 1000,
@@ -529,6 +530,8 @@ test.each([
 });
 
 test.each([
+  ['raiseLevelAfter: 1h', { raiseLevelAfterMs: 3_600_000 }],
+  ['raiseLevelAfter: never', { raiseLevelAfterMs: Number.POSITIVE_INFINITY }],
   ['rebalanceEvery: 10m', { rebalanceEveryMs: 600_000 }],
   ['rebalanceEvery: never', { rebalanceEveryMs: 0 }],
   ['successors: 3, topology: chord', { successors: 3 }],

@@ -58,7 +58,7 @@ describe('the identity of a data directory', () => {
     ['no JSON', 'quoin', 'FOREIGN_DIRECTORY'],
     ['of no object', 'null', 'FOREIGN_DIRECTORY'],
     ['not whole', '{"format":1,"nodeId":"n1"}', 'FOREIGN_DIRECTORY'],
-    ['of a newer program', '{"format":2,"nodeId":"n1"}', 'LOG_TOO_NEW'],
+    ['of a newer program', '{"format":3,"nodeId":"n1"}', 'LOG_TOO_NEW'],
   ])('is refused when its file is %s', (_what, text, code) => {
     const env = manualEnv('identity');
     env.disk.makeDirectory(DIRECTORY);

@@ -40,6 +40,8 @@ export interface StartOptions {
   readonly sync?: SyncMode;
   readonly roles?: readonly NodeRole[];
   readonly checkEngine?: NodeDependencies['checkEngine'];
+  readonly release?: NodeDependencies['release'];
+  readonly raiseLevelAfterMs?: number;
   readonly spare?: boolean;
   readonly replaceAfterMs?: number;
   readonly rebalanceEveryMs?: number;
@@ -150,6 +152,7 @@ export class NodeWorld {
           placement: options.placement ?? defaults.cluster.placement,
           replaceAfterMs: options.replaceAfterMs ?? 0,
           ...(options.successors === undefined ? {} : { successors: options.successors }),
+          raiseLevelAfterMs: options.raiseLevelAfterMs ?? defaults.cluster.raiseLevelAfterMs,
           rebalanceEveryMs: options.rebalanceEveryMs ?? 0,
           moveBytesPerSecond: options.moveBytesPerSecond ?? defaults.cluster.moveBytesPerSecond,
           electionTimeoutMs: ELECTION_TIMEOUT_MS,
@@ -183,6 +186,7 @@ export class NodeWorld {
         ...(options.rebuildsStores === true
           ? { rebuildDiskStore: () => rebuildContents(this.contents[number]!, new Map(), env.clock) }
           : {}),
+        release: options.release,
         acceptsCopy: options.acceptsCopy === true,
         ...(options.checkEngine === undefined ? {} : { checkEngine: options.checkEngine }),
         onFailed: (error) => this.failures.set(number, error),

@@ -30,6 +30,7 @@ import type { Obstacle } from '../../src/replication/obstacle.js';
 import type { Request } from '../../src/replication/request.js';
 import type { BackupProgress } from '../../src/server/backup/index.js';
 import { Channels } from '../../src/server/channels/channels.js';
+import type { LevelStatus } from '../../src/server/levels/cluster-level.js';
 import { RateHistory } from '../../src/server/rates/rate-history.js';
 import { planRebalancing } from '../../src/server/rebalancing/plan.js';
 import { ProgressMeter } from '../../src/server/rebalancing/progress-meter.js';
@@ -373,6 +374,12 @@ const reportsAlone = (): Reports =>
 export class FakeNode implements NodeServer {
   readonly id: string;
   readonly version = '0.0.0-fake';
+  readonly level: LevelStatus = {
+    inUse: 1,
+    report: { version: this.version, lowestLevel: 1, highestLevel: 1, keepsLevelMs: 0 },
+    releaseOf: () => this.level.report,
+    raise: () => Promise.resolve({ level: 1, levelBefore: 1 }),
+  };
   readonly topology: TopologyName = 'managed';
   readonly channels: Channels;
   readonly traffic = new ClientTraffic();

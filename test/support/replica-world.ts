@@ -13,6 +13,7 @@ import { Scheduler } from '../../sim/scheduler.js';
 import { Trace } from '../../sim/trace.js';
 import { invariant } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { NodeLevel } from '../../src/base/node-level.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import type { ClusterMap } from '../../src/cluster/map.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
@@ -178,6 +179,7 @@ class Life {
       {
         env,
         time: lonelyTime(env.clock),
+        level: new NodeLevel(),
         compareIntervalMs: world.compareIntervalMs,
         divergence: world.divergence,
         self: member.id,

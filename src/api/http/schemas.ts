@@ -45,7 +45,7 @@ export function about<Value>(schema: Schema<Value>, description: string): Schema
   return { ...schema, description };
 }
 
-function orNull({ type, ...rest }: Schema): Schema {
+export function orNull({ type, ...rest }: Schema): Schema {
   return { type: [type, 'null'], ...rest };
 }
 
@@ -187,6 +187,8 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
     joined: FLAG,
     leaving: FLAG,
     spare: FLAG,
+    version: orNull(TEXT),
+    levels: orNull(objectOf({ lowest: COUNT, highest: COUNT })),
     'handsOverSlots?': COUNT,
     'problem?': TEXT,
   }),
@@ -209,6 +211,9 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
     epoch: orNull(COUNT),
     topology: TEXT,
     version: TEXT,
+    levels: objectOf({ lowest: COUNT, highest: COUNT }),
+    level: orNull(COUNT),
+    keepsLevelMs: orNull(COUNT),
     timeMs: { type: ['number', 'null'] },
     self: TEXT,
     phase: TEXT,

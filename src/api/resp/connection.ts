@@ -18,6 +18,7 @@
  * - in an eventual bucket a write waits for earlier reads of its keys, and so does all behind it (`unanswered-reads.ts`);
  * - a message is published after the earlier writes, which its receivers may want to read.
  */
+
 import type { Socket } from 'node:net';
 import { formatAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
@@ -25,6 +26,7 @@ import { DEFAULT_ENGINE } from '../../engine/engines.js';
 import type { ReadConsistency } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { firstKeyIn } from '../../store/command-keys.js';
+import { levelTooLow } from '../../store/command-levels.js';
 import { replicationOf } from '../../store/replication/index.js';
 import { ErrorReply, PushReply, QUEUED, type Reply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
@@ -205,6 +207,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
         return;
       }
       this.#refreshBucket();
+    }
+    if (entry.data?.level !== undefined && entry.data.level > server.node.level.inUse) {
+      this.#reject(entry, args, levelTooLow(entry.data, server.node.level.inUse));
+      return;
     }
     if (session.transaction !== undefined && entry.inTransaction !== 'immediate') {
       this.#queue(session.transaction, entry, args);

@@ -5,6 +5,7 @@
 
 import type { MoveStatus } from './moves.js';
 import type { ClusterStatus, GroupSummary } from './summary.js';
+import { describeUpdate } from './update.js';
 
 /** The groups and slots that a node takes part in. */
 export interface Holdings {
@@ -51,7 +52,7 @@ function durationText(seconds: number): string {
   return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
 }
 
-/** Returns one phrase for each node that joins or leaves, and one for the slots. */
+/** Returns one phrase for each node that joins or leaves, one for the slots, and one for an update. */
 export function changesIn(status: ClusterStatus): string[] {
   const { moves } = status;
   const idle = moves.paused ? ['moving slots is paused'] : [];
@@ -62,5 +63,5 @@ export function changesIn(status: ClusterStatus): string[] {
     if (awaited === 0) return [];
     return [`${id} is ${returning ? 'returning to' : 'joining'} ${counted(awaited, 'group')}`];
   });
-  return [...changes, ...moving];
+  return [...changes, ...moving, ...(status.update ? [describeUpdate(status.update)] : [])];
 }

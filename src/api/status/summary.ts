@@ -2,10 +2,12 @@
  * Summarizes the cluster's status from what its nodes report: the map from one node, and from every node its own part. A node without a report counts
  * as down unless another one has a link to it.
  */
+
 import { asList, asObject, type JsonObject } from '../../base/json-values.js';
 import { memberIdOf, nodeIdOf } from '../../cluster/map.js';
 import type { Obstacle } from '../../replication/obstacle.js';
 import { type MoveStatus, moveStatusIn } from './moves.js';
+import { type NodeRelease, oldestVersion, releaseIn, type UpdateStatus, updateOf } from './update.js';
 
 export interface NodeLoad {
   /** Share of the last seconds in which the node had work, from 0 to 1. */
@@ -14,7 +16,7 @@ export interface NodeLoad {
   readonly hottestSlot?: { readonly slot: number; readonly share: number };
 }
 
-export interface NodeStatus {
+export interface NodeStatus extends Partial<NodeRelease> {
   readonly id: string;
   /** The node answers, or another node has a link to it. */
   readonly up: boolean;
@@ -115,6 +117,11 @@ export interface RingNodeStatus {
 export interface ClusterStatus {
   readonly name: string;
   readonly epoch: number | null;
+  /** The oldest version among the nodes, and the level that the cluster uses. */
+  readonly version?: string | null;
+  readonly level?: number | null;
+  /** Null: no node speaks a higher level. */
+  readonly update?: UpdateStatus | null;
   readonly nodes: readonly NodeStatus[];
   readonly groups: readonly GroupSummary[];
   /** The nodes in the order of the ring. Absent in clusters whose map is decided by group 0 or a file. */
@@ -308,9 +315,20 @@ export function statusFrom(first: JsonObject, views: readonly JsonObject[]): Clu
   const groups = [...ids]
     .sort((left, right) => left - right)
     .map((id) => groupSummary(id, { views, memberIds, up }));
+  const releases = nodes.map(({ id }) => releaseIn(text(id), [first, ...views]));
+  const levels = views.flatMap((view) => numberOrNull(view.level) ?? []);
+  const level = levels.length === 0 ? null : Math.max(...levels);
+  const reporting = nodes.map(({ id }, index) => ({
+    id: text(id),
+    view: views[index] ?? {},
+    ...releases[index]!,
+  }));
   return {
     name: text(first.name),
     epoch: numberOrNull(first.epoch),
+    version: oldestVersion(releases),
+    level,
+    update: updateOf(level, reporting),
     nodes: nodes.map((node, index) => {
       const view = views[index] ?? {};
       const phase = phases.get(text(node.id))!;
@@ -323,6 +341,7 @@ export function statusFrom(first: JsonObject, views: readonly JsonObject[]): Clu
         obstacles: phase === 'serving' ? obstaclesIn(view) : [],
         filling: view.filling === true,
         epoch: numberOrNull(view.epoch),
+        ...releases[index],
         leads: groups.filter((group) => group.leader === node.id).map((group) => group.id),
         roles: asList(node.roles).map(text),
         zone: text(node.zone),

@@ -1,4 +1,5 @@
 /** `quoin cluster status`, and the other commands of `quoin cluster`. */
+
 import type { Command } from 'commander';
 import { nodeStateOf } from '../../api/status/node-state.js';
 import { remarksIn } from '../../api/status/remarks.js';
@@ -14,6 +15,7 @@ import { addAddCommand } from './cluster-add.js';
 import { addFailoverCommand } from './cluster-failover.js';
 import { addMemberCommands } from './cluster-members.js';
 import { addPlanCommand } from './cluster-plan.js';
+import { addRaiseLevelCommand } from './cluster-raise-level.js';
 import { addRebalanceCommand } from './cluster-rebalance.js';
 import { addReshardCommand } from './cluster-reshard.js';
 import { addSlotsCommand } from './cluster-slots.js';
@@ -87,10 +89,11 @@ function formatStatus(status: ClusterStatus): string {
   const dash = (value: string | number | null): string =>
     value === null || value === '' ? '-' : String(value);
   const nodes = formatTable(
-    ['node', 'state', 'epoch', 'leads', 'roles', 'resp', 'http', 'grpc'],
+    ['node', 'state', 'version', 'epoch', 'leads', 'roles', 'resp', 'http', 'grpc'],
     status.nodes.map((node) => [
       node.id,
       nodeStateOf(node, status),
+      dash(node.version ?? null),
       dash(node.epoch),
       dash(node.leads.join(' ')),
       dash(node.roles.join(' ')),
@@ -102,7 +105,12 @@ function formatStatus(status: ClusterStatus): string {
   const groups = status.ring === undefined ? groupTable(status.groups) : ringTable(status.ring);
   const said = remarksIn(status).map(({ node, text }) => `${node}: ${text}`);
   const remarks = [...said, ...adviceIn(status)].map(visibleLine).join('\n');
-  return [`cluster ${dash(status.name)}, epoch ${dash(status.epoch)}`, nodes, groups, remarks]
+  return [
+    `cluster ${dash(status.name)}, epoch ${dash(status.epoch)}, level ${dash(status.level ?? null)}`,
+    nodes,
+    groups,
+    remarks,
+  ]
     .filter((part) => part !== '')
     .join('\n\n');
 }
@@ -118,7 +126,7 @@ export function addClusterCommand(program: Command, context: CliContext): void {
     );
 
   withHttp(cluster.command('status'))
-    .description('show nodes, groups, leaders, epochs and lag, and whether all is well')
+    .description('show nodes, versions, groups, leaders, epochs and lag, and whether all is well')
     .option('--check', 'exit with 1 unless the cluster is healthy')
     .option('--json', 'print a JSON object')
     .addHelpText(
@@ -140,4 +148,5 @@ export function addClusterCommand(program: Command, context: CliContext): void {
   addRebalanceCommand(cluster, context);
   addReshardCommand(cluster, context);
   addFailoverCommand(cluster, context);
+  addRaiseLevelCommand(cluster, context);
 }

@@ -1,4 +1,5 @@
 /** `quoin verify DIR`: finds damage in the files of a node that is not running. */
+
 import { copyFileSync, existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -7,6 +8,7 @@ import { TemporaryDirectory } from '../../embed/temporary-directory.js';
 import { openUnlessDamaged } from '../../engine/rebuild-stores.js';
 import { RealClock } from '../../env/real/clock.js';
 import { RealDisk } from '../../env/real/disk.js';
+import { requireReadable } from '../../server/identity.js';
 import { type DamagedPlace, verify } from '../../server/verification.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 
@@ -53,6 +55,7 @@ export function addVerifyCommand(program: Command, context: CliContext): void {
       if (!existsSync(`${directory}/node.json`) && !existsSync(`${directory}/log`))
         throw new QuoinError('FOREIGN_DIRECTORY', `${directory} is not the data directory of a node`);
       const disk = new RealDisk();
+      requireReadable(disk, directory);
       const lock = disk.lock(directory);
       try {
         const damage = await verifyDirectory(disk, directory);

@@ -8,7 +8,9 @@
  * - all replicas carry out an entry without a pause, so the scripts of one entry take little longer than a single one may
  *   (`script-costs.ts`).
  */
+
 import { LIMITS } from '../../base/limits.js';
+import type { NodeLevel } from '../../base/node-level.js';
 import type { WriteAheadLog } from '../../log/types.js';
 import type { LogCore, LogEntry } from '../../protocol/log-core.js';
 import { BatchBuilder, stampAgain } from '../../store/batch.js';
@@ -52,6 +54,7 @@ export interface BatchingReplica extends Pumped {
 /** What decides when batches may enter the log, and what else follows from them. */
 export interface BatchParts {
   readonly time: Pick<LogTime, 'mayStamp' | 'stamp'>;
+  readonly level: Pick<NodeLevel, 'inUse'>;
   readonly hold: WriteHold;
   readonly upkeep: Pick<RetentionUpkeep, 'take' | 'settle'>;
   readonly buckets: Pick<LogBuckets, 'forget'>;
@@ -132,7 +135,7 @@ export class CommandBatches {
     this.#requests = [];
     this.#bucketIds = new Set();
     this.#scriptsMs = 0;
-    const payload = this.#builder.take(this.#parts.time.stamp(nowMs));
+    const payload = this.#builder.take(this.#parts.time.stamp(nowMs), this.#parts.level.inUse);
     const batch = { payload, requests, bucketIds, hasScripts, upkeep: this.#parts.upkeep.take() };
     const refusal = this.#delayed.length > 0 ? 'overloaded' : this.#enter(batch, nowMs);
     if (refusal === undefined) return;

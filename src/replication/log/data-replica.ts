@@ -12,9 +12,11 @@
  * - the leader decides which keys are removed from a bucket with limits before the writes that need the room, and this decision
  *   is in the log (`retention-upkeep.ts`).
  */
+
 import { decode } from '../../base/codec.js';
 import { invariant, QuoinError } from '../../base/errors.js';
 import { ownerIdOf, placesOf } from '../../base/key-places.js';
+import type { NodeLevel } from '../../base/node-level.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import { withoutDoubt } from '../../protocol/doubtful-entry.js';
@@ -65,11 +67,15 @@ import { WriteHold } from './write-hold.js';
 export interface DataReplicaHost extends ReplicaHost {
   readonly slots: SlotMoverHost;
   readonly time: ClusterTime;
+  readonly level: NodeLevel;
   /** The interval at which members of a group compare their slots; 0: never. */
   readonly compareIntervalMs: number;
   readonly divergence: DivergenceListener;
   readonly known: Pick<KnownMap, 'bucketsOf' | 'nextBucketId'>;
 }
+
+/** An entry that raises the level of an idle log is proposed again after this time, in case it was lost. */
+const RAISE_AGAIN_MS = 1000;
 
 const DENY = registeredCommand('quoin.deny');
 
@@ -101,6 +107,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   entriesApplied = 0;
   readonly #slotWitnesses: SlotWitnesses;
   #haveSlotsChanged = false;
+  #nextRaiseMs = 0;
   /** The state as of this entry showed everything that was acknowledged until then. */
   #confirmed = { index: 0, atMs: Number.NEGATIVE_INFINITY, atWallMs: 0 };
 
@@ -128,6 +135,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.#expiry = new ExpiryUpkeep(this);
     this.#batches = new CommandBatches(this, {
       time: this.#time,
+      level: host.level,
       hold: this.#hold,
       upkeep: this.#upkeep,
       buckets: this.#buckets,
@@ -296,9 +304,19 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     const nowMs = this.host.env.clock.monotonicMs();
     // The cut will be requested again.
     if (this.#hold.isHolding(nowMs)) return false;
+    // Slots that arrive may have records of the cluster's level.
+    if (isSlotEntry(payload) && !this.#raiseLevel(nowMs)) return false;
     const { accepted } = this.core.propose(payload, nowMs);
     this.host.pump.markDirty(this);
     return accepted;
+  }
+
+  /** Proposes the entry that raises the log to the level of this node, unless it is there. False: that is not possible now. */
+  #raiseLevel(nowMs: number): boolean {
+    const { inUse } = this.host.level;
+    if (this.machine.level >= inUse) return true;
+    this.#nextRaiseMs = nowMs + RAISE_AGAIN_MS;
+    return this.#time.mayStamp(nowMs) && this.proposeSlots(encodeTick(this.#time.stamp(nowMs), inUse));
   }
 
   protected override moveOn(): void {
@@ -660,6 +678,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.#gate?.look(this.status(), nowMs);
     if (this.#mayMoveSlots) this.slotMover.lead(nowMs);
     this.slotComparison.lead(nowMs);
+    if (nowMs >= this.#nextRaiseMs) this.#raiseLevel(nowMs);
     this.#buckets.followMap();
     if (this.#upkeep.isNeeded) this.#upkeep.tick(this.#noteUseTime());
     this.#expiry.tick(nowMs, this.#time.at(nowMs));

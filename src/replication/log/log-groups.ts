@@ -459,6 +459,7 @@ export class LogGroups implements ReplicationRuntime {
       loads: this.host.loads,
       copies: this.#logs.copies,
       histories: this.host.histories,
+      nodeLevel: this.host.level,
     });
     return new DataReplica(
       this.host,

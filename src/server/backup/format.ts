@@ -5,9 +5,12 @@
  * Invariant: every truncation, change, omission or reordering is detected, because each piece has a checksum, and the last one
  * contains the number of pieces and the checksum of all their checksums.
  */
+
 import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import { QuoinError } from '../../base/errors.js';
+import { describeRelease, FIRST_LEVEL, levelOf, type Release, THIS_RELEASE } from '../../base/levels.js';
+import { NodeLevel } from '../../base/node-level.js';
 import { FOLLOWED } from '../../store/record-copies.js';
 import type { BucketDescription } from '../../store/types.js';
 
@@ -18,7 +21,7 @@ const PIECE_HEAD_BYTES = 5;
 const CHECKSUM_BYTES = 4;
 
 /** Numbers are only ever added. */
-const PIECE = { head: 1, records: 2, end: 3, failure: 4, changes: 5, moment: 6 } as const;
+const PIECE = { head: 1, records: 2, end: 3, failure: 4, changes: 5, moment: 6, level: 7 } as const;
 
 /** The first piece of a backup. */
 export interface BackupHead {
@@ -26,12 +29,17 @@ export interface BackupHead {
   readonly id: string;
   readonly cluster: string;
   readonly quoin: string;
+  /** The level of the cluster. Absent: the first. */
+  readonly level?: number;
   /** The moment of the state of linearizable buckets, in milliseconds since 1970. */
   readonly atMs: number;
   readonly buckets: readonly BucketDescription[];
   /** For a backup that follows the cluster, the interval of its moments. Absent in older files. */
   readonly everyMs?: number;
 }
+
+/** The level has risen while the backup was made. */
+type BackupLevel = Pick<BackupHead, 'quoin' | 'level'>;
 
 /** The last piece of a backup. */
 export interface BackupEnd {
@@ -70,9 +78,26 @@ export class BackupEncoder {
   #pieces = 0;
   #checksum = 0;
   #records = 0;
+  readonly #nodeLevel: NodeLevel;
+  /** The level that the pieces so far name. */
+  #level = FIRST_LEVEL;
+
+  constructor(nodeLevel = new NodeLevel()) {
+    this.#nodeLevel = nodeLevel;
+  }
 
   head(head: BackupHead): Buffer[] {
-    return [MARK, Buffer.of(VERSION), ...this.#json(PIECE.head, head)];
+    this.#level = this.#nodeLevel.inUse;
+    const level = this.#level === FIRST_LEVEL ? {} : { level: this.#level };
+    return [MARK, Buffer.of(VERSION), ...this.#json(PIECE.head, { ...head, ...level })];
+  }
+
+  /** The piece that must stand before records of a higher level; usually none. */
+  #risenLevel(): Buffer[] {
+    const { inUse, release } = this.#nodeLevel;
+    if (inUse === this.#level) return [];
+    this.#level = inUse;
+    return this.#json(PIECE.level, { level: inUse, quoin: release.version });
   }
 
   /** `doneShare` is the fraction of the whole backup that is complete with these records. */
@@ -80,7 +105,7 @@ export class BackupEncoder {
     this.#records += count;
     const share = new ByteWriter(4);
     share.u16(Math.floor(Math.min(1, doneShare) * 0xffff));
-    return this.#piece(PIECE.records, [share.take(), bytes]);
+    return [...this.#risenLevel(), ...this.#piece(PIECE.records, [share.take(), bytes])];
   }
 
   /** Encodes records of a backup that follows the cluster: base records, and changes that belong to one moment. */
@@ -89,7 +114,7 @@ export class BackupEncoder {
     const head = new ByteWriter(12);
     head.u16(Math.floor(Math.min(1, doneShare) * 0xffff));
     head.varint(moment);
-    return this.#piece(PIECE.changes, [head.take(), bytes]);
+    return [...this.#risenLevel(), ...this.#piece(PIECE.changes, [head.take(), bytes])];
   }
 
   moment(moment: BackupMoment): Buffer[] {
@@ -105,7 +130,7 @@ export class BackupEncoder {
     return this.#json(PIECE.failure, failure);
   }
 
-  #json(kind: number, value: BackupHead | BackupEnd | BackupMoment | BackupFailure): Buffer[] {
+  #json(kind: number, value: BackupHead | BackupLevel | BackupEnd | BackupMoment | BackupFailure): Buffer[] {
     return this.#piece(kind, [Buffer.from(JSON.stringify(value), 'utf8')]);
   }
 
@@ -167,6 +192,7 @@ class Gathered {
  */
 export async function* readBackup(
   source: AsyncIterable<Buffer>,
+  release = THIS_RELEASE,
 ): AsyncGenerator<BackupPiece, void, undefined> {
   const gathered = new Gathered();
   let isMarked = false;
@@ -179,7 +205,7 @@ export async function* readBackup(
     if (!isMarked) {
       const mark = gathered.take(MARK_BYTES);
       if (mark === undefined) continue;
-      checkMark(mark);
+      checkMark(mark, release);
       isMarked = true;
     }
     for (;;) {
@@ -198,6 +224,7 @@ export async function* readBackup(
         throw damaged(`the backup is damaged at byte ${start}: a checksum does not match`);
       const read = readPiece(body, start);
       if ((pieces === 0) !== (read.kind === 'head')) throw damaged(`the backup is damaged at byte ${start}`);
+      if (read.kind === 'head' || read.kind === 'level') checkLevel(read.head, release);
       if (read.kind === 'end') {
         const { end } = read;
         if (end.pieces !== pieces || end.checksum !== checksum || end.records !== records)
@@ -206,7 +233,7 @@ export async function* readBackup(
       } else if (read.kind === 'records') records += read.records.length;
       pieces++;
       checksum = crc32(piece.subarray(-CHECKSUM_BYTES), checksum);
-      yield read;
+      if (read.kind !== 'level') yield read;
     }
   }
   if (!isMarked) throw damaged(gathered.lengthBytes === 0 ? 'the file is empty' : 'this is not a backup');
@@ -219,21 +246,39 @@ export async function* readBackup(
 /** Fits the largest record together with those collected before it. */
 const LARGEST_PIECE_BYTES = 256 * 1024 * 1024;
 
-function checkMark(mark: Buffer): void {
+function checkMark(mark: Buffer, release: Release): void {
   if (!mark.subarray(0, MARK.length).equals(MARK)) throw damaged('this is not a backup');
   const version = mark[MARK.length]!;
   if (version !== VERSION)
-    throw new QuoinError('NOT_SUPPORTED', `a newer version of Quoin made this backup (format ${version})`, {
-      remedy: 'Restore it with that version.',
-    });
+    throw new QuoinError(
+      'NOT_SUPPORTED',
+      `a newer version of Quoin made this backup (format ${version}); this is ${describeRelease(release)}`,
+      {
+        remedy: 'Restore it with that version.',
+      },
+    );
 }
 
-function readPiece(body: Buffer, start: number): BackupPiece {
+function checkLevel(made: BackupLevel, release: Release): void {
+  if (levelOf(made) > release.highestLevel)
+    throw new QuoinError(
+      'NOT_SUPPORTED',
+      `Quoin ${made.quoin} made this backup at level ${levelOf(made)}; this is ${describeRelease(release)}`,
+      { remedy: `Restore it with Quoin ${made.quoin} or later, into a cluster of that version.` },
+    );
+}
+
+function readPiece(
+  body: Buffer,
+  start: number,
+): BackupPiece | { readonly kind: 'level'; readonly head: BackupLevel } {
   const content = body.subarray(PIECE_HEAD_BYTES);
   try {
     switch (body[0]) {
       case PIECE.head:
         return { kind: 'head', head: JSON.parse(content.toString('utf8')) as BackupHead };
+      case PIECE.level:
+        return { kind: 'level', head: JSON.parse(content.toString('utf8')) as BackupLevel };
       case PIECE.records:
         return readRecords(content, false);
       case PIECE.changes:

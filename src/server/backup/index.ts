@@ -1,4 +1,5 @@
 /** Backups that this node makes, and its contribution to those of other nodes. */
+import type { NodeLevel } from '../../base/node-level.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { Env } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
@@ -25,6 +26,7 @@ export interface BackupParts {
   readonly pump: Pump;
   readonly time: ClusterTime;
   readonly known: KnownMap;
+  readonly level: NodeLevel;
   readonly leaders: Leaders;
   readonly logs: ReplicatedLogs;
   readonly eventual: EventualBuckets;

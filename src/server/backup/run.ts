@@ -22,7 +22,6 @@ import { haveEveryWrite, mergeAnswers } from '../../replication/quorum/slot-read
 import { FOLLOWED, type RecordBlock, writeRecord } from '../../store/record-copies.js';
 import { replicationOf } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
-import { VERSION } from '../version.js';
 import type { BackupCalls, Question } from './calls.js';
 import { BackupEncoder } from './format.js';
 import { GroupCopies, type GroupPart } from './group-copies.js';
@@ -70,7 +69,7 @@ export class BackupRun {
   readonly #parts: BackupParts;
   readonly #calls: BackupCalls;
   readonly #request: BackupRequest;
-  readonly #encoder = new BackupEncoder();
+  readonly #encoder: BackupEncoder;
   readonly #copies: GroupCopies;
   /** Number of slots in all buckets that have been read, and of those that have to be. */
   #done = 0;
@@ -80,6 +79,7 @@ export class BackupRun {
 
   constructor(parts: BackupParts, calls: BackupCalls, request: BackupRequest) {
     this.#parts = parts;
+    this.#encoder = new BackupEncoder(parts.level);
     this.#calls = calls;
     this.#request = request;
     this.#copies = new GroupCopies(parts, calls, this.#follows);
@@ -116,8 +116,9 @@ export class BackupRun {
       const atMs = linearizable.length > 0 ? this.#copies.atMs : startedAtMs;
       const id = this.#parts.env.random.hex(8);
       const { everyMs } = this.#request;
+      const quoin = this.#parts.level.release.version;
       const every = everyMs === undefined ? {} : { everyMs };
-      yield* this.#encoder.head({ id, cluster: map.clusterName, quoin: VERSION, atMs, buckets, ...every });
+      yield* this.#encoder.head({ id, cluster: map.clusterName, quoin, atMs, buckets, ...every });
       try {
         yield* this.#copiedRecords();
         for (const bucket of eventual) yield* this.#merged(bucket);

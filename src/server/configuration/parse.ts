@@ -117,6 +117,7 @@ function fromDocument(
       heartbeatIntervalMs: cluster.heartbeatInterval,
       replaceAfterMs: cluster.replaceAfter,
       ...(cluster.successors === undefined ? {} : { successors: cluster.successors }),
+      raiseLevelAfterMs: cluster.raiseLevelAfter,
       rebalanceEveryMs: cluster.rebalanceEvery,
       moveBytesPerSecond: cluster.moveRate,
     },

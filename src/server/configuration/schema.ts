@@ -16,7 +16,12 @@ import { DEFAULT_ENGINE, ENGINES } from '../../engine/engines.js';
 import { PLACEMENT_NAMES } from '../../placement/index.js';
 import { REPLICATIONS } from '../../store/replication/index.js';
 import { TOPOLOGY_NAMES } from '../../topology/names.js';
-import { DEFAULT_MOVE_BYTES_PER_SECOND, DEFAULT_QUORUM, FIRST_BUCKETS } from './types.js';
+import {
+  DEFAULT_MOVE_BYTES_PER_SECOND,
+  DEFAULT_QUORUM,
+  DEFAULT_RAISE_LEVEL_AFTER_MS,
+  FIRST_BUCKETS,
+} from './types.js';
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from './units.js';
 
 function duration(range: { readonly minMs: number; readonly maxMs: number }) {
@@ -325,6 +330,13 @@ export const configurationSchema = z.strictObject({
       leaderSilence: duration({ minMs: 50, maxMs: 60_000 }).optional(),
       heartbeatInterval: duration({ minMs: 10, maxMs: 20_000 }).default(100),
       replaceAfter: duration({ minMs: 0, maxMs: 30 * ONE_DAY_MS }).default(0),
+      raiseLevelAfter: z
+        .preprocess(
+          (value) => (value === 'never' ? undefined : value),
+          duration({ minMs: 0, maxMs: 30 * ONE_DAY_MS }).optional(),
+        )
+        .transform((afterMs) => afterMs ?? Number.POSITIVE_INFINITY)
+        .default(DEFAULT_RAISE_LEVEL_AFTER_MS),
       successors: integer(1, 32).optional(),
       rebalanceEvery: z
         .preprocess(

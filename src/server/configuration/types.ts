@@ -116,6 +116,8 @@ export interface NodeConfiguration {
     readonly replaceAfterMs: number;
     /** In the topology `chord`: number of next nodes on the ring that this one keeps links to. */
     readonly successors?: number;
+    /** How long this node runs before the level may rise by itself; infinite: only a person raises it. */
+    readonly raiseLevelAfterMs: number;
     /** How often hot slots move away from busy groups without a command; 0: never. */
     readonly rebalanceEveryMs: number;
     /** The rate at which one node sends keys and values to other groups when slots move. */
@@ -148,6 +150,9 @@ export interface NodeConfiguration {
   readonly slack?: SlackConfiguration | undefined;
   readonly security?: SecurityConfiguration;
 }
+
+/** A new version that fails at its start can still be taken back. */
+export const DEFAULT_RAISE_LEVEL_AFTER_MS = 10_000;
 
 /** The same rate as for comparisons of replicas: an eighth of a link of one gigabit per second. */
 export const DEFAULT_MOVE_BYTES_PER_SECOND = 16 * 1024 ** 2;
@@ -238,6 +243,7 @@ export function defaultConfiguration(changes: Partial<NodeConfiguration> = {}): 
       placement: 'balanced',
       leaseReads: false,
       replaceAfterMs: 0,
+      raiseLevelAfterMs: DEFAULT_RAISE_LEVEL_AFTER_MS,
       rebalanceEveryMs: 0,
       moveBytesPerSecond: DEFAULT_MOVE_BYTES_PER_SECOND,
       electionTimeoutMs: DEFAULT_ELECTION_TIMEOUT_MS,

@@ -115,7 +115,7 @@ function identityFrom(
   const isOwn = segmentsIn(disk, directory).some(
     (segment) => headerOf(disk, directory, segment)?.owner === ownerTag(incarnation),
   );
-  return isOwn ? { format: 1, nodeId, incarnation, clusterName } : undefined;
+  return isOwn ? { format: 1, nodeId, incarnation, clusterName, level: map.level } : undefined;
 }
 
 /** Rebuilds the file for a cluster of one node, where the log is the only source and must be intact. */

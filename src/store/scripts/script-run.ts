@@ -3,7 +3,9 @@
  *
  * Each is checked as a client's command is: its name, its number of words, the rights of the user, its arguments and its keys.
  */
+
 import { type KeyPlaces, SPREAD } from '../../base/key-places.js';
+import { levelOf } from '../../base/levels.js';
 import type { ScriptHost } from '../../script/library/redis.js';
 import type { LuaValue } from '../../script/values.js';
 import { checkArity } from '../arguments.js';
@@ -56,6 +58,8 @@ export class ScriptRun implements ScriptHost {
   readonly #places: KeyPlaces;
   readonly #slot: number;
   readonly messages: PublishedMessage[] = [];
+  /** The latest command that the script has called, if it is of a higher level than the script's entry. */
+  tooEarly: CommandDefinition | undefined;
 
   /** `spend`: called with the bytes that commands handle. */
   constructor(call: DecodedCall, context: ExecutionContext, isReading: boolean, spend: Spend) {
@@ -70,6 +74,7 @@ export class ScriptRun implements ScriptHost {
     this.#context = {
       keyspace,
       nowMs,
+      level: levelOf(context),
       ...(bucketId === undefined ? {} : { bucketId }),
       ...(seed === undefined ? {} : { seed }),
     };
@@ -81,13 +86,20 @@ export class ScriptRun implements ScriptHost {
 
   #reply([name, ...args]: readonly Buffer[]): Reply {
     const lowerCase = name!.toString('latin1').toLowerCase();
-    const definition = commandByName(lowerCase);
+    const definition = this.#commandNamed(lowerCase);
+    this.tooEarly = definition === undefined ? commandByName(lowerCase) : undefined;
     const isOwn = OWN_COMMANDS.has(lowerCase);
     if (!isOwn && (definition === undefined || definition.internal === true))
       return failure(CONNECTION_COMMANDS.test(lowerCase) ? NOT_ALLOWED : UNKNOWN);
     const denial = this.#rights.denial(lowerCase, definition, args);
     if (denial !== undefined) return failure(DENIALS[denial]);
     return definition === undefined ? this.#ownReply(lowerCase, args) : this.#run(definition, args);
+  }
+
+  /** A command of a higher level is unknown, as it is on replicas of an older release: the script could store any other error. */
+  #commandNamed(lowerCase: string): CommandDefinition | undefined {
+    const definition = commandByName(lowerCase);
+    return definition !== undefined && levelOf(definition) <= levelOf(this.#context) ? definition : undefined;
   }
 
   /** The message leaves with the script's reply, so its receivers cannot be counted here. */
@@ -141,7 +153,7 @@ export class ScriptRun implements ScriptHost {
 
   allows([name, ...args]: readonly Buffer[]): boolean | undefined {
     const lowerCase = name!.toString('latin1').toLowerCase();
-    const definition = commandByName(lowerCase);
+    const definition = this.#commandNamed(lowerCase);
     if (definition === undefined && !CONNECTION_COMMANDS.test(lowerCase)) return undefined;
     return this.#rights.denial(lowerCase, definition, args) === undefined;
   }

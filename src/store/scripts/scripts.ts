@@ -4,12 +4,15 @@
  *
  * Invariant: what a script does depends on its entry and the state alone.
  */
+
+import { levelOf } from '../../base/levels.js';
 import { ScriptEnded } from '../../script/call-stack.js';
 import { type ScriptCall as EngineCall, ScriptEngine, ScriptFailure } from '../../script/engine.js';
 import type { ScriptHost } from '../../script/library/redis.js';
 import { LuaSyntaxError } from '../../script/parse.js';
 import type { CommandDefinition, ExecutionContext } from '../command.js';
 import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
+import { levelTooLow } from '../command-levels.js';
 import { quoinEval } from '../commands/quoin-eval.js';
 import { quoinFlushScripts } from '../commands/quoin-flush-scripts.js';
 import { quoinLoadScript } from '../commands/quoin-load-script.js';
@@ -96,7 +99,9 @@ export class Scripts {
     };
     try {
       const reply = allOrNothing(keyspace, spend, () => this.#outcomeOf(engineCall));
-      return withMessages(reply, run.messages);
+      const { tooEarly } = run;
+      const isTooEarly = tooEarly !== undefined && reply instanceof ErrorReply;
+      return withMessages(isTooEarly ? levelTooLow(tooEarly, levelOf(context)) : reply, run.messages);
     } catch (error) {
       if (error instanceof ScriptEnded)
         return ErrorReply.of(

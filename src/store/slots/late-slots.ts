@@ -24,6 +24,7 @@ export interface LateCommand {
   readonly version: number;
   /** Log time at its entry. */
   readonly timeMs: number;
+  readonly level: number;
   /** `NO_SLOT`: the command changes keys of many slots. */
   readonly slot: number;
   readonly bucketId: number;
@@ -208,7 +209,7 @@ export class LateSlots implements LateCommands {
       this.#present = { index, version };
       if (slot === undefined || (slot !== NO_SLOT && !this.isLackedBy(slot))) continue;
       this.#followBuckets(version);
-      const command = { version, timeMs, slot, bucketId, definition, args };
+      const command = { version, timeMs, level: cursor.level, slot, bucketId, definition, args };
       const reply = unlessDamaged(() => this.#host.carryOut(command));
       if (reply === undefined) this.#giveUp(slot === NO_SLOT ? [...this.#late.keys()] : [slot]);
       else if (slot !== NO_SLOT && cursor.hasSession)

@@ -2,9 +2,11 @@
  * Sends changes of the cluster map to the leader of group 0 and repeats them until it answers. Each has a request id by which
  * group 0 recognizes a repeat, so repeating is safe.
  */
+
 import type { UserDescription } from '../../access/user.js';
 import { asError, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { withoutRelease } from '../../cluster/level-changes.js';
 import type { GroupDescription, NodeDescription, OwnedSlots, SlotMovement } from '../../cluster/map.js';
 import {
   type ArrivedSlots,
@@ -13,6 +15,7 @@ import {
   type MapChange,
   unwrapAnswer,
   unwrapGroup,
+  unwrapLevel,
   unwrapMoves,
   unwrapNode,
   unwrapUser,
@@ -77,7 +80,7 @@ export class Administration {
 
   addNode(node: NodeDescription): Promise<NodeDescription> {
     // The entry itself says that the node joined, because nodes in logs of earlier versions have joined without this mark.
-    return this.#submit({ change: 'add-node', node: { ...node, joined: true } }, unwrapNode);
+    return this.#submit({ change: 'add-node', node: { ...withoutRelease(node), joined: true } }, unwrapNode);
   }
 
   removeNode(id: NodeId): Promise<NodeDescription> {
@@ -110,6 +113,10 @@ export class Administration {
 
   async slotsMoved(slots: readonly ArrivedSlots[], replications: readonly string[]): Promise<void> {
     await this.#submit({ change: 'slots-moved', slots, replications }, unwrapMoves);
+  }
+
+  raiseLevel(level: number): Promise<number> {
+    return this.#submit({ change: 'raise-level', level }, unwrapLevel);
   }
 
   setUser(user: UserDescription): Promise<UserDescription> {

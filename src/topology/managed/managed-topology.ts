@@ -2,8 +2,10 @@
  * The `managed` topology: group 0, a Raft group of up to five nodes, decides the cluster map, and every node has a copy of it.
  * New maps spread by themselves: each frame has its sender's epoch, and a node that is behind asks for the newer map.
  */
+
 import { DecodeError } from '../../base/bytes.js';
 import { QuoinError } from '../../base/errors.js';
+import { levelOf } from '../../base/levels.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
@@ -122,6 +124,13 @@ export class ManagedTopology implements Topology {
     const reason = this.#host.notServing();
     if (reason !== undefined) throw new QuoinError('STARTING', reason);
     return this.#administration;
+  }
+
+  async raiseLevel(level: number): Promise<void> {
+    await this.buckets.spread(
+      () => this.#administration.raiseLevel(level),
+      () => levelOf(this.#host.known.current ?? {}) >= level,
+    );
   }
 
   get contacts(): readonly string[] {
@@ -249,12 +258,12 @@ export class ManagedTopology implements Topology {
   }
 }
 
-/** Unreadable JSON counts as a bad frame: its link is closed, and nothing else happens. */
+/** Unreadable JSON counts as a bad frame: its link is closed, and nothing else happens. A map of a newer version ends the node. */
 export function parsed<Result>(read: () => Result): Result {
   try {
     return read();
   } catch (error) {
-    if (error instanceof SyntaxError || error instanceof QuoinError) {
+    if (error instanceof SyntaxError || (error instanceof QuoinError && error.code !== 'LOG_TOO_NEW')) {
       throw new DecodeError(`a message cannot be read: ${error.message}`, { cause: error });
     }
     throw error;

@@ -8,16 +8,19 @@
  *   or is moving there;
  * - the first map says which shards elect their primaries: those of three nodes or more, where every bucket waits for a replica.
  *   So no member can be elected that lacks an acknowledged write, and no later file changes this;
- * - a map never loses information: the list of its numbers of shards and each node's renewals only grow, and a slot that has
+ * - a map never loses information: its level, the list of its numbers of shards and each node's renewals only grow, and a slot that has
  *   arrived stays;
  * - so nodes that have exchanged their maps have the same one, in whatever order they did. A merged map gets a greater epoch than
  *   both, unless one of them already includes everything.
  */
+
 import type { UserDescription } from '../../access/user.js';
 import { QuoinError } from '../../base/errors.js';
+import { levelOf } from '../../base/levels.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import { bucketFrom, isRefusal } from '../../cluster/bucket-policy.js';
 import { clusterIdOf } from '../../cluster/formation.js';
+import { atLevel, firstLevel, withoutRelease } from '../../cluster/level-changes.js';
 import { firstLogs, loggedReplications, withLogsFor } from '../../cluster/logs.js';
 import {
   type BucketSpecification,
@@ -70,7 +73,8 @@ export function firstShardMap(
       epoch: 1,
       clusterName,
       clusterId: clusterIdOf(ordered),
-      nodes: ordered,
+      ...firstLevel(ordered),
+      nodes: ordered.map(withoutRelease),
       groups: groupsOf(shards, []),
       arrangement: { placement: 'modulo', replicas: sizeOf(shards), nextGroup: shards.length + 1 },
       slotOwners: Uint16Array.from({ length: SLOT_COUNT }, (_, slot) => homeOf(slot, shards.length)),
@@ -340,8 +344,9 @@ function newerNode(node: NodeDescription, other: NodeDescription | undefined): N
 }
 
 /** The content of a map without its epoch. */
-function contentOf({ nodes, groups, shardCounts, buckets, users, slotOwners }: ClusterMap): string {
+function contentOf({ nodes, groups, shardCounts, buckets, users, slotOwners, level }: ClusterMap): string {
   return JSON.stringify([
+    level,
     nodes.map(({ id, resp, incarnation, renewals = 0 }) => [id, resp, incarnation, renewals]),
     groups.map(({ name, members, isEmpty }) => [name, members, isEmpty]),
     shardCounts,
@@ -401,7 +406,8 @@ export function mergedMap(mine: ClusterMap, theirs: ClusterMap): ClusterMap {
           return other.slotOwners[slot] === home ? home : owner;
         })
       : base.slotOwners;
-  const both = withOwners({ ...base, nodes, groups }, slotOwners);
+  const level = atLevel(Math.max(levelOf(mine), levelOf(theirs)));
+  const both = withOwners({ ...base, nodes, groups, ...level }, slotOwners);
   const content = contentOf(both);
   const epochs = [mine, theirs].filter((map) => contentOf(map) === content).map(({ epoch }) => epoch);
   const highest = Math.max(mine.epoch, theirs.epoch);

@@ -5,8 +5,10 @@
  *
  * Nodes with different files would send each other the wrong keys: they refuse each other, and report where the files differ.
  */
+
 import { DecodeError } from '../../base/bytes.js';
 import { QuoinError } from '../../base/errors.js';
+import { levelOf } from '../../base/levels.js';
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
 import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
@@ -150,6 +152,11 @@ export class StaticTopology implements Topology {
     return known.current;
   }
 
+  raiseLevel(level: number): Promise<void> {
+    this.#take((map) => (level > levelOf(map) ? { ...map, level, epoch: map.epoch + 1 } : map));
+    return Promise.resolve();
+  }
+
   check(map: ClusterMap): Promise<ClusterMap> {
     return Promise.resolve().then(() => mapWithFile(map, this.#file));
   }
@@ -282,12 +289,12 @@ export class StaticTopology implements Topology {
   }
 }
 
-/** An unreadable map counts as a bad frame: its link is closed, and nothing else happens. */
+/** An unreadable map counts as a bad frame: its link is closed, and nothing else happens. One of a newer version ends the node. */
 function decoded(body: Buffer): ClusterMap {
   try {
     return decodeMap(body);
   } catch (error) {
-    if (error instanceof QuoinError)
+    if (error instanceof QuoinError && error.code !== 'LOG_TOO_NEW')
       throw new DecodeError(`a map cannot be read: ${error.message}`, { cause: error });
     throw error;
   }

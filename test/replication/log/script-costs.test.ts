@@ -28,6 +28,7 @@ class Fixture {
     },
     {
       time: { mayStamp: () => true, stamp: () => 1 },
+      level: { inUse: 1 },
       hold: new WriteHold(),
       upkeep: { take: () => undefined, settle: NOTHING },
       buckets: { forget: NOTHING },

@@ -6,9 +6,11 @@
  * same digest, so a diverged replica can be found. `eventualDigest` covers the eventual buckets; it is equal once the replicas have
  * converged.
  */
+
 import { crc32 } from 'node:zlib';
 import { QuoinError } from '../../../base/errors.js';
 import type { JsonObject } from '../../../base/json-values.js';
+import type { Release } from '../../../base/levels.js';
 import type { ClusterMap, GroupDescription, NodeDescription } from '../../../cluster/map.js';
 import { formerReplicasIn, slotsHandedOverBy } from '../../../cluster/replica-changes.js';
 import type { GroupStatus, LogView } from '../../../replication/log/group-status.js';
@@ -18,7 +20,7 @@ import { ANY_USER } from '../../access/needs.js';
 import type { Gateway } from '../../gateway.js';
 import { readJson } from '../json.js';
 import { type HttpGateway, json, jsonAnswer, type Route } from '../route.js';
-import { about, COUNT, listOf, named, objectOf, oneOf, TEXT } from '../schemas.js';
+import { about, COUNT, listOf, named, objectOf, oneOf, orNull, TEXT } from '../schemas.js';
 import type { Query } from '../url.js';
 import { bucketJson } from './buckets.js';
 import { progressJson } from './rebalance.js';
@@ -48,6 +50,11 @@ function slotRanges(map: ClusterMap): Map<number, SlotRange[]> {
   return ranges;
 }
 
+function releaseJson(release: Release | undefined): JsonObject {
+  if (release === undefined) return { version: null, levels: null };
+  return { version: release.version, levels: { lowest: release.lowestLevel, highest: release.highestLevel } };
+}
+
 function nodeJson(gateway: Gateway, node: NodeDescription): Readonly<Record<string, unknown>> {
   const { id, resp, http, grpc, roles, zone, weight, incarnation } = node;
   const { forgot = false, joined = false, leaving = false, spare = false } = node;
@@ -60,6 +67,7 @@ function nodeJson(gateway: Gateway, node: NodeDescription): Readonly<Record<stri
   const described = {
     ...{ id, self, connected, resp, http, grpc, roles, zone, weight, incarnation },
     ...{ forgot, joined, leaving, spare, ...handsOver },
+    ...releaseJson(gateway.node.level.releaseOf(id)),
   };
   return problem === undefined ? described : { ...described, problem };
 }
@@ -154,13 +162,16 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
   const map = node.map();
   const ranges = map === undefined ? new Map<number, SlotRange[]>() : slotRanges(map);
   const { phase, reason } = node.state();
+  const { report } = node.level;
   return {
     name: map?.clusterName ?? null,
     id: map?.clusterId ?? null,
     epoch: map?.epoch ?? null,
     arrangement: map?.arrangement ?? null,
     topology: node.topology,
-    version: node.version,
+    ...releaseJson(report),
+    level: map === undefined ? null : node.level.inUse,
+    keepsLevelMs: Number.isFinite(report.keepsLevelMs) ? Math.ceil(report.keepsLevelMs) : null,
     timeMs: node.clusterTimeMs(),
     self: node.id,
     phase,
@@ -225,6 +236,8 @@ export const listNodes: Route = {
       'All nodes of the cluster.',
       objectOf({
         self: TEXT,
+        version: TEXT,
+        level: orNull(COUNT),
         nodes: listOf(named('Node')),
         members: listOf({ type: 'object' }),
         counters: { type: 'object' },
@@ -237,6 +250,8 @@ export const listNodes: Route = {
     const nodes = node.map()?.nodes ?? [node.self()];
     return {
       self: node.id,
+      version: node.version,
+      level: node.map() === undefined ? null : node.level.inUse,
       nodes: nodes.map((description) => nodeJson(gateway, description)),
       members: node.members(),
       counters: node.counters(),

@@ -1,6 +1,7 @@
 /**
  * All routes of a node, by `operationId`. A new route is an object in a file of this folder and a line in this list.
  */
+
 import { ANYBODY } from '../../access/needs.js';
 import { openApiDocument } from '../openapi.js';
 import { jsonAnswer, type Route } from '../route.js';
@@ -14,6 +15,7 @@ import { listEntries } from './entries.js';
 import { confirmReplicationKey, getNextReplicationKey } from './foreign-replicas.js';
 import { getHealth, getMetrics, getReadiness } from './health.js';
 import { deleteKey, getKey, putKey } from './kv.js';
+import { raiseLevel } from './level.js';
 import { listKeys } from './listing.js';
 import { leaveLock, takeLock } from './locks.js';
 import { runOperations } from './operations.js';
@@ -67,6 +69,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   rebalance,
   pauseMoves,
   resumeMoves,
+  raiseLevel,
   listPrimaries,
   changePrimary,
   listShards,

@@ -1,0 +1,13 @@
+/** Raises the level of the cluster at the end of an update. */
+import { jsonAnswer, type Route } from '../route.js';
+import { COUNT, objectOf } from '../schemas.js';
+
+export const raiseLevel: Route = {
+  method: 'POST',
+  path: '/v1/cluster/level',
+  needs: 'quoin.cluster|raise-level',
+  tag: 'Cluster',
+  summary: 'Raise the level to the highest that all nodes speak',
+  answers: { 200: jsonAnswer('The level now, and before.', objectOf({ level: COUNT, levelBefore: COUNT })) },
+  handle: ({ gateway }) => gateway.node.level.raise(),
+};

@@ -1,0 +1,73 @@
+/** The versions of the nodes, and what an update of the cluster still waits for. */
+import { asList, asObject, type JsonObject } from '../../base/json-values.js';
+import { are, list } from './words.js';
+
+/** The release that a node runs. */
+export interface NodeRelease {
+  /** For a node that is down, the one that it ran last. Null: no node knows it. */
+  readonly version: string | null;
+  readonly levels: { readonly lowest: number; readonly highest: number } | null;
+}
+
+export interface UpdateStatus {
+  /** The highest level that any node speaks. */
+  readonly toLevel: number;
+  /** Why the level does not rise yet. Empty: it is about to. */
+  readonly waitsFor: readonly string[];
+}
+
+/** A node, with its own answer to `GET /v1/cluster`; that is empty when it has not answered. */
+interface Reporting extends NodeRelease {
+  readonly id: string;
+  readonly view: JsonObject;
+}
+
+/** `views`: the answers of all nodes. A node knows its own release best. */
+export function releaseIn(id: string, views: readonly JsonObject[]): NodeRelease {
+  const own = views.find(({ self }) => self === id);
+  const told = views.flatMap(({ nodes }) => asList(nodes).map(asObject));
+  const { version, levels } = own ?? told.find((node) => node.id === id && node.version) ?? {};
+  const { lowest, highest } = asObject(levels);
+  return {
+    version: typeof version === 'string' ? version : null,
+    levels: typeof lowest === 'number' && typeof highest === 'number' ? { lowest, highest } : null,
+  };
+}
+
+export function oldestVersion(nodes: readonly NodeRelease[]): string | null {
+  const versions = nodes.flatMap(({ version }) => version ?? []);
+  return versions.sort((left, right) => left.localeCompare(right, 'en', { numeric: true }))[0] ?? null;
+}
+
+/** Null: no node speaks a higher level than the cluster uses. */
+export function updateOf(level: number | null, nodes: readonly Reporting[]): UpdateStatus | null {
+  const toLevel = Math.max(...nodes.map(({ levels }) => levels?.highest ?? 0));
+  if (level === null || toLevel <= level) return null;
+  const idsOf = (chosen: (node: Reporting) => boolean): string[] => nodes.filter(chosen).map(({ id }) => id);
+  const older = nodes.filter(({ levels }) => levels !== null && levels.highest <= level);
+  const awaited = [
+    ...[...new Set(older.map(({ version }) => version))].map((version) => {
+      const ids = idsOf((node) => older.includes(node) && node.version === version);
+      return `${list(ids)} still ${ids.length === 1 ? 'runs' : 'run'} ${version}`;
+    }),
+    ...are(
+      idsOf(({ view }) => view.self === undefined),
+      'down or silent, and must be started or removed',
+    ),
+  ];
+  if (awaited.length > 0) return { toLevel, waitsFor: awaited };
+  if (nodes.some(({ view }) => view.keepsLevelMs === null))
+    return { toLevel, waitsFor: ['the level stays until `quoin cluster raise-level` is run'] };
+  const unready = idsOf(({ view }) => view.ready !== true);
+  const keptMs = Math.max(...nodes.map(({ view }) => Number(view.keepsLevelMs ?? 0)));
+  if (unready.length > 0 || keptMs === 0) return { toLevel, waitsFor: are(unready, 'not ready') };
+  return {
+    toLevel,
+    waitsFor: [`cluster.raiseLevelAfter keeps the level for ${Math.ceil(keptMs / 1000)} s more`],
+  };
+}
+
+/** `the update to level 2 (n3 still runs 0.3.0)`. */
+export function describeUpdate({ toLevel, waitsFor }: UpdateStatus): string {
+  return `the update to level ${toLevel}${waitsFor.length === 0 ? '' : ` (${waitsFor.join('; ')})`}`;
+}

@@ -1,0 +1,86 @@
+/**
+ * Levels let nodes of two releases form one cluster. A level is a set of commands, messages, fields and formats. A release speaks
+ * a range of levels, and a cluster uses one level, which rises when all its nodes speak a higher one. `CONTRIBUTING.md` says how
+ * to put something new behind a level.
+ */
+import { QuoinError } from './errors.js';
+import { VERSION } from './version.js';
+
+/** The level of everything that names none. */
+export const FIRST_LEVEL = 1;
+
+export const LOWEST_LEVEL = 1;
+export const HIGHEST_LEVEL = 1;
+
+/** A version of Quoin, and the levels that it speaks. */
+export interface Release {
+  readonly version: string;
+  readonly lowestLevel: number;
+  readonly highestLevel: number;
+}
+
+export const THIS_RELEASE: Release = {
+  version: VERSION,
+  lowestLevel: LOWEST_LEVEL,
+  highestLevel: HIGHEST_LEVEL,
+};
+
+/** The level of a command, a map or a frame. */
+export function levelOf({ level = FIRST_LEVEL }: { readonly level?: number | undefined }): number {
+  return level;
+}
+
+export function speaksLevel({ lowestLevel, highestLevel }: Release, level: number): boolean {
+  return level >= lowestLevel && level <= highestLevel;
+}
+
+/** `Quoin 0.4.0, which speaks levels 1 to 2`. */
+export function describeRelease({ version, lowestLevel, highestLevel }: Release): string {
+  const levels =
+    lowestLevel === highestLevel ? `level ${highestLevel}` : `levels ${lowestLevel} to ${highestLevel}`;
+  return `Quoin ${version}, which speaks ${levels}`;
+}
+
+/** Something that is at a level: the cluster, a data directory, a log. */
+export interface LevelSource {
+  /** Its name in a message. */
+  readonly name: string;
+  readonly level: number;
+  /** A version that uses it. Absent: none is known. */
+  readonly version?: string | undefined;
+  /** True: it is on this node's disk. */
+  readonly isStored?: boolean;
+}
+
+/** The error of a release that does not speak the level of `source`. */
+export function wrongVersion(release: Release, source: LevelSource): QuoinError {
+  const { name, level, version, isStored = false } = source;
+  const isNewer = level > release.highestLevel;
+  const other = version === undefined ? `a version that speaks level ${level}` : `Quoin ${version}`;
+  const used = version === undefined ? '' : ` with Quoin ${version}`;
+  return new QuoinError(
+    isNewer && isStored ? 'LOG_TOO_NEW' : 'WRONG_VERSION',
+    `${name} is at level ${level}${used}; this is ${describeRelease(release)}`,
+    {
+      remedy: isNewer
+        ? `Start this node with ${other}: a level never goes back.`
+        : `Do not skip a release: bring the cluster to level ${release.lowestLevel} with the releases in between first.`,
+    },
+  );
+}
+
+/**
+ * From level 2 on, entries of logs and heads of states begin with a byte that names their level. Earlier formats begin with
+ * smaller bytes, and placeholders in damaged logs with 0xfe.
+ */
+const FIRST_MARK = 0x80;
+const LAST_MARK = 0xfd;
+
+export function markOfLevel(level: number): number {
+  return FIRST_MARK + level;
+}
+
+/** Undefined: the byte is not the mark of a level. */
+export function levelOfMark(byte: number): number | undefined {
+  return byte > markOfLevel(FIRST_LEVEL) && byte <= LAST_MARK ? byte - FIRST_MARK : undefined;
+}

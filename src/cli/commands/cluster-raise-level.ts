@@ -1,0 +1,26 @@
+/** `quoin cluster raise-level`: ends an update. */
+import type { Command } from 'commander';
+import { type ConnectionOptions, withCluster, withHttp } from '../connection.js';
+import { type CliContext, printJson, printLine } from '../io.js';
+
+interface RaiseOptions extends ConnectionOptions {
+  readonly json?: boolean;
+}
+
+export function addRaiseLevelCommand(cluster: Command, { io }: CliContext): void {
+  withHttp(cluster.command('raise-level'))
+    .description('end an update: use what the new version adds; no node can go back afterwards')
+    .option('--json', 'print a JSON object')
+    .addHelpText(
+      'after',
+      '\nAll nodes must be up and run the new version. Rings and sharded stores need this command. A managed cluster\nraises its level by itself, unless cluster.raiseLevelAfter is never.\n\nExamples:\n  $ quoin cluster raise-level',
+    )
+    .action(async (options: RaiseOptions) => {
+      const answer = await withCluster(options, io, (client) => client.request('POST', '/v1/cluster/level'));
+      const [level, before] = [String(answer.level), String(answer.levelBefore)];
+      if (options.json === true) printJson(io, answer);
+      else if (level === before)
+        printLine(io.stdout, `the level stays ${level}: no node reports a higher one`);
+      else printLine(io.stdout, `the level has risen from ${before} to ${level}`);
+    });
+}

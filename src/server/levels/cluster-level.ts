@@ -1,0 +1,148 @@
+/**
+ * Raises the level of the cluster. In a managed cluster the leader of group 0 does it by itself; elsewhere a person asks any node.
+ *
+ * Invariants:
+ * - the level rises only to one that every node of the map has just said it speaks. So a node that is down counts until it is
+ *   removed;
+ * - without a person it rises only when every node is ready, and has run for its `cluster.raiseLevelAfter`.
+ *
+ * A node can still go back between its answer and the decision. It then meets the higher level and stops before it has used
+ * anything of it (`base/node-level.ts`).
+ */
+import { QuoinError } from '../../base/errors.js';
+import { levelOf, type Release } from '../../base/levels.js';
+import type { Logger } from '../../base/logger.js';
+import type { NodeLevel } from '../../base/node-level.js';
+import type { NodeId } from '../../protocol/log-core.js';
+import type { Obstacle } from '../../replication/obstacle.js';
+import type { Topology } from '../../topology/topology.js';
+import type { NodeConfiguration } from '../configuration/types.js';
+import { PeerReleases, type PeerReleasesParts, type ReleaseReport } from './peer-releases.js';
+
+/** How often the leader of group 0 asks while a node is down or not ready. */
+const ASK_EVERY_MS = 1000;
+/** How often it asks while nodes keep the level for longer: they may have been started with another setting since. */
+const LONGEST_PAUSE_MS = 5000;
+
+export interface ClusterLevelParts extends PeerReleasesParts {
+  readonly logger: Logger;
+  readonly level: NodeLevel;
+  readonly topology: Pick<Topology, 'raiseLevel'>;
+  readonly logs: { leaderOf(group: number): NodeId | undefined };
+}
+
+/** Says whether the node is ready. */
+interface Readiness {
+  readonly notServing: string | undefined;
+  obstacles(): readonly Obstacle[];
+}
+
+export interface RaisedLevel {
+  readonly level: number;
+  readonly levelBefore: number;
+}
+
+/** What a node tells its clients about levels. */
+export interface LevelStatus {
+  readonly inUse: number;
+  readonly report: ReleaseReport;
+  /** Undefined: the node has not been heard since this one started. */
+  releaseOf(node: NodeId): Release | undefined;
+  /** Raises the level to the highest that all nodes speak. Rejects with UPDATE_INCOMPLETE while some node is older or down. */
+  raise(): Promise<RaisedLevel>;
+}
+
+export class ClusterLevel implements LevelStatus {
+  readonly releases: PeerReleases;
+  readonly #parts: ClusterLevelParts;
+  readonly #life: Readiness;
+  /** Infinite: only a person raises the level. */
+  readonly #keepsUntilMs: number;
+  #nextAskMs = 0;
+
+  constructor(parts: ClusterLevelParts, life: Readiness, cluster: NodeConfiguration['cluster']) {
+    this.#parts = parts;
+    this.#life = life;
+    const keepsMs = cluster.topology === 'managed' ? cluster.raiseLevelAfterMs : Number.POSITIVE_INFINITY;
+    this.#keepsUntilMs = parts.clock.monotonicMs() + keepsMs;
+    this.releases = new PeerReleases(parts, this);
+  }
+
+  get inUse(): number {
+    return this.#parts.level.inUse;
+  }
+
+  get report(): ReleaseReport {
+    const { clock, level } = this.#parts;
+    const isHeldUp =
+      level.isBelowRelease && (this.#life.notServing !== undefined || this.#life.obstacles().length > 0);
+    const keepsLevelMs = Math.max(this.#keepsUntilMs - clock.monotonicMs(), isHeldUp ? ASK_EVERY_MS : 0);
+    return { ...level.release, keepsLevelMs };
+  }
+
+  releaseOf(node: NodeId): Release | undefined {
+    return this.releases.of(node);
+  }
+
+  async raise(): Promise<RaisedLevel> {
+    const { notServing } = this.#life;
+    if (notServing !== undefined) throw new QuoinError('STARTING', notServing);
+    const reports = await this.releases.askAll();
+    const levelBefore = this.#levelOfMap;
+    const level = Math.max(levelBefore, ...[...reports.values()].map(({ highestLevel }) => highestLevel));
+    if (level === levelBefore) return { level, levelBefore };
+    const common = this.#commonLevel(reports);
+    if (common <= levelBefore) {
+      const awaited = this.#nodes.flatMap((id) => {
+        const report = reports.get(id);
+        if (report === undefined) return `${id} does not answer`;
+        return report.highestLevel > levelBefore ? [] : `${id} runs Quoin ${report.version}`;
+      });
+      throw new QuoinError('UPDATE_INCOMPLETE', `the level stays ${levelBefore}: ${awaited.join(', ')}`);
+    }
+    await this.#parts.topology.raiseLevel(common);
+    return { level: common, levelBefore };
+  }
+
+  tick(nowMs: number): void {
+    const { level, logs, self, logger } = this.#parts;
+    const present = this.#levelOfMap;
+    if (present >= level.release.highestLevel || nowMs < Math.max(this.#nextAskMs, this.#keepsUntilMs))
+      return;
+    if (this.#life.notServing !== undefined || logs.leaderOf(0) !== self) return;
+    // A node says hello when it starts with another release.
+    if (this.#nodes.some((id) => (this.releases.of(id)?.highestLevel ?? present + 1) <= present)) return;
+    this.#nextAskMs = Number.POSITIVE_INFINITY;
+    void this.#raiseUnlessKept()
+      .catch((error: unknown) => {
+        logger.debug({ error: String(error) }, 'the level was not raised');
+        return ASK_EVERY_MS;
+      })
+      .then((pauseMs) => {
+        this.#nextAskMs = this.#parts.clock.monotonicMs() + pauseMs;
+      });
+  }
+
+  /** Resolves with the time until the next attempt. */
+  async #raiseUnlessKept(): Promise<number> {
+    const reports = await this.releases.askAll();
+    const keptMs = Math.max(...[...reports.values()].map(({ keepsLevelMs }) => keepsLevelMs));
+    if (keptMs > 0) return Math.min(keptMs, LONGEST_PAUSE_MS);
+    const common = this.#commonLevel(reports);
+    if (common > this.#levelOfMap) await this.#parts.topology.raiseLevel(common);
+    return ASK_EVERY_MS;
+  }
+
+  /** The highest level that all nodes speak; 0 when one has not answered. */
+  #commonLevel(reports: ReadonlyMap<NodeId, Release>): number {
+    return Math.min(...this.#nodes.map((id) => reports.get(id)?.highestLevel ?? 0));
+  }
+
+  get #nodes(): NodeId[] {
+    return this.#parts.known.current?.nodes.map(({ id }) => id) ?? [];
+  }
+
+  get #levelOfMap(): number {
+    return levelOf(this.#parts.known.current ?? {});
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * The releases that the other nodes run. Each hello names its sender's release. Before the level rises all nodes are asked again,
+ * because a node may have been stopped to go back since it said hello.
+ */
+import { type Codec, decode, encode, f64, record, text, varint } from '../../base/codec.js';
+import type { Release } from '../../base/levels.js';
+import type { KnownMap } from '../../cluster/known-map.js';
+import type { NodeDescription } from '../../cluster/map.js';
+import type { Clock } from '../../env/env.js';
+import { MESSAGE, type MessageKind } from '../../peers/frame.js';
+import type { PeerHub } from '../../peers/peer-hub.js';
+import type { NodeId } from '../../protocol/log-core.js';
+import type { Conditions } from '../../replication/conditions.js';
+import type { Pump } from '../../replication/pump.js';
+import type { MessageReceiver } from '../../replication/runtime.js';
+
+/** A node that has not answered by then counts as down. */
+const ANSWERS_WITHIN_MS = 2000;
+/** A link that was closed opens within this time, and the node is asked again. */
+const ASK_AGAIN_MS = 500;
+
+export interface ReleaseReport extends Release {
+  /** For how long the node still wants the level to stay, so that it can go back. Infinite: until a person raises it. */
+  readonly keepsLevelMs: number;
+}
+
+const QUESTION: Codec<{ readonly id: number }> = record({ id: varint });
+const ANSWER: Codec<ReleaseReport & { readonly id: number }> = record({
+  id: varint,
+  version: text,
+  lowestLevel: varint,
+  highestLevel: varint,
+  keepsLevelMs: f64,
+});
+
+export interface PeerReleasesParts {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly self: NodeId;
+  readonly peers: Pick<PeerHub, 'sendMessage'>;
+  readonly known: Pick<KnownMap, 'current'>;
+  readonly conditions: Pick<Conditions, 'until'>;
+  readonly pump: Pick<Pump, 'schedule'>;
+}
+
+export class PeerReleases implements MessageReceiver {
+  readonly messageKinds: readonly MessageKind[] = [MESSAGE.releaseWanted, MESSAGE.releaseGiven];
+  readonly #parts: PeerReleasesParts;
+  readonly #own: { readonly report: ReleaseReport };
+  readonly #heard = new Map<NodeId, Release>();
+  /** The answers to the latest question. */
+  #answers = new Map<NodeId, ReleaseReport>();
+  #lastId = 0;
+  #asking: Promise<ReadonlyMap<NodeId, ReleaseReport>> | undefined;
+
+  constructor(parts: PeerReleasesParts, own: { readonly report: ReleaseReport }) {
+    this.#parts = parts;
+    this.#own = own;
+  }
+
+  /** The release that a node has named last. Undefined: it has not been heard since this node started. */
+  of(node: NodeId): Release | undefined {
+    return node === this.#parts.self ? this.#own.report : this.#heard.get(node);
+  }
+
+  note({ id, release }: NodeDescription): void {
+    if (release !== undefined) this.#heard.set(id, release);
+  }
+
+  /** Asks all nodes of the map. Resolves with the answers that come in time, and with this node's own. */
+  askAll(): Promise<ReadonlyMap<NodeId, ReleaseReport>> {
+    this.#asking ??= this.#ask().finally(() => {
+      this.#asking = undefined;
+    });
+    return this.#asking;
+  }
+
+  async #ask(): Promise<ReadonlyMap<NodeId, ReleaseReport>> {
+    const { clock, self, known, conditions } = this.#parts;
+    const answers = new Map([[self, this.#own.report]]);
+    this.#answers = answers;
+    const question = encode(QUESTION, { id: ++this.#lastId });
+    let nextAskMs = clock.monotonicMs();
+    await conditions.until(() => {
+      const silent = known.current?.nodes.filter(({ id }) => !answers.has(id)) ?? [];
+      if (clock.monotonicMs() >= nextAskMs) {
+        nextAskMs = clock.monotonicMs() + ASK_AGAIN_MS;
+        for (const { id } of silent) this.#send(id, MESSAGE.releaseWanted, question);
+      }
+      return silent.length === 0;
+    }, ANSWERS_WITHIN_MS);
+    return answers;
+  }
+
+  receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
+    if (kind === MESSAGE.releaseWanted) {
+      this.#send(
+        from,
+        MESSAGE.releaseGiven,
+        encode(ANSWER, { ...decode(QUESTION, body), ...this.#own.report }),
+      );
+      return;
+    }
+    const { id, ...report } = decode(ANSWER, body);
+    this.#heard.set(from, report);
+    if (id === this.#lastId) this.#answers.set(from, report);
+  }
+
+  #send(to: NodeId, kind: MessageKind, body: Buffer): void {
+    this.#parts.peers.sendMessage(to, kind, 0, body);
+    this.#parts.pump.schedule();
+  }
+}

@@ -1,0 +1,31 @@
+/** Refuses commands of a higher level than the cluster uses: older nodes could not carry them out. */
+import { levelOf } from '../base/levels.js';
+import type { CommandDefinition } from './command.js';
+import { quoinExec } from './commands/quoin-exec.js';
+import { commandById } from './registry.js';
+import { ErrorReply } from './reply.js';
+import { parseTransaction } from './transaction.js';
+
+export function levelTooLow(definition: CommandDefinition, level: number): ErrorReply {
+  return ErrorReply.of(
+    'LEVEL_TOO_LOW',
+    `command '${definition.name}' needs level ${levelOf(definition)}, and the cluster is at level ${level} until its update is complete`,
+  );
+}
+
+/** Undefined: the command may be used at this level, and so may all commands of a transaction. */
+export function refusalAtLevel(
+  definition: CommandDefinition,
+  args: readonly Buffer[],
+  level: number,
+): ErrorReply | undefined {
+  if (levelOf(definition) > level) return levelTooLow(definition, level);
+  const transaction =
+    definition === quoinExec && args[1] !== undefined ? parseTransaction(args[1]) : undefined;
+  if (transaction === undefined || transaction instanceof ErrorReply) return undefined;
+  for (const { commandId } of transaction.commands) {
+    const nested = commandById(commandId);
+    if (nested !== undefined && levelOf(nested) > level) return levelTooLow(nested, level);
+  }
+  return undefined;
+}
