@@ -19,8 +19,14 @@ export const CATEGORIES = [
 
 /**
  * Quoin's own subcommands that concern only the connection itself. Every user has them, whatever its rules say, because clients begin with them.
+ * `quoin.call` needs the right to the command that it carries instead.
  */
-const OF_EVERY_USER: ReadonlySet<string> = new Set(['client|errors', 'client|node', 'client|quorum']);
+const OF_EVERY_USER: ReadonlySet<string> = new Set([
+  'client|errors',
+  'client|node',
+  'client|quorum',
+  'quoin.call',
+]);
 
 /**
  * What clients send before their first command on a key, to choose a bucket and to find the nodes. Users have these rights unless a rule removes them
@@ -108,7 +114,7 @@ const TABLE: readonly (readonly [categories: string, commands: string])[] = [
   ['read slow', 'memory(usage)'],
   [
     'slow',
-    'acl(cat genpass whoami) memory(doctor malloc-stats purge stats) ' +
+    'quoin.call acl(cat genpass whoami) memory(doctor malloc-stats purge stats) ' +
       'cluster(countkeysinslot getkeysinslot info keyslot links myid nodes shards slots)',
   ],
   [

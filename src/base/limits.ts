@@ -236,6 +236,8 @@ export const LIMITS = {
   maxListedKeys: 10_000,
   /** A page of an HTTP list ends once its keys have grown past this. */
   maxListedBytes: 8 * MIB,
+  /** The elements in the answer to a posted command that reads. As base64 they still fit into what a client takes. */
+  maxPostedReplyBytes: 100 * MIB,
   /** Operations in one list posted over HTTP: they become one command of the log. */
   maxPostedOperations: 10_000,
   /** Tokens in the queue of one lock: each command on the lock reads them all. */

@@ -117,12 +117,22 @@ export function expectedOf(expected: number | 'absent'): number | 'absent' {
 
 export function pageSizeOf(options: ScanOptions): number {
   BUCKET_OPTIONS.check(options);
-  const { pageSize = DEFAULT_PAGE_SIZE } = options;
+  return checkPageSize(options.pageSize);
+}
+
+export function checkPageSize(pageSize = DEFAULT_PAGE_SIZE): number {
   if (Number.isInteger(pageSize) && pageSize >= 1 && pageSize <= LIMITS.maxListedKeys) return pageSize;
   throw new QuoinError(
     'WRONG_ARGUMENTS',
     `pageSize must be a whole number from 1 to ${LIMITS.maxListedKeys}`,
   );
+}
+
+/** The greatest number of results. */
+export function checkLimit(limit: number | undefined): number {
+  if (limit === undefined) return Number.POSITIVE_INFINITY;
+  if (Number.isSafeInteger(limit) && limit >= 1) return limit;
+  throw new QuoinError('WRONG_ARGUMENTS', 'limit must be a whole number from 1 on');
 }
 
 /** `EntriesOptions` with its defaults, and bytes of our own: the caller may change its own before the last page. */
@@ -139,15 +149,13 @@ export interface EntriesQuestion {
 export function entriesQuestionOf(options: EntriesOptions = {}): EntriesQuestion {
   const pageSize = pageSizeOf(options);
   const { from = '', to = '', prefix = '', reverse = false, limit, keysOnly = false } = options;
-  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit >= 1))
-    throw new QuoinError('WRONG_ARGUMENTS', 'limit must be a whole number from 1 on');
   const copyOf = (bytes: Bytes): Buffer => Buffer.from(toBuffer(bytes));
   return {
     from: copyOf(from),
     to: copyOf(to),
     prefix: copyOf(prefix),
     isReverse: reverse,
-    limit: limit ?? Number.POSITIVE_INFINITY,
+    limit: checkLimit(limit),
     keysOnly,
     pageSize,
   };

@@ -1,4 +1,5 @@
 /** The methods of a bucket that consist of others, for every way to the nodes. */
+import type { PlainReply } from '../base/plain-reply.js';
 import {
   type Bytes,
   type ChangeOptions,
@@ -16,6 +17,14 @@ import {
   type WriteOptions,
 } from './bucket.js';
 import type { Changes, WatchOptions } from './changes.js';
+import { TEXT } from './collections/codecs.js';
+import { CollectionKey } from './collections/collection-key.js';
+import type { CollectionCommand, CommandRunner } from './collections/command.js';
+import { BucketHash } from './collections/hash.js';
+import { BucketList } from './collections/list.js';
+import { BucketSet } from './collections/set.js';
+import { BucketSortedSet } from './collections/sorted-set.js';
+import type { HashHandle, ListHandle, SetHandle, SortedSetHandle } from './collections/types.js';
 import { Computations } from './computations.js';
 import { CheckedBucket } from './json-bucket.js';
 import { elect, type Work, withLock } from './locks/lock.js';
@@ -51,7 +60,7 @@ async function forEach<Item, Result>(
   return results;
 }
 
-export abstract class BucketMethods implements TransactionalBucket, LockPlaces {
+export abstract class BucketMethods implements TransactionalBucket, LockPlaces, CommandRunner {
   /** What this process computes: the handles of one client share it. */
   readonly #computations: Computations;
 
@@ -79,6 +88,7 @@ export abstract class BucketMethods implements TransactionalBucket, LockPlaces {
   abstract watch(options?: WatchOptions): Changes;
 
   abstract commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean>;
+  abstract runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply>;
 
   abstract get closing(): AbortSignal | undefined;
   abstract takePlace(name: Buffer, wish: PlaceWish, signal: AbortSignal): Promise<LockPlace>;
@@ -113,6 +123,22 @@ export abstract class BucketMethods implements TransactionalBucket, LockPlaces {
 
   json<Input, Output = Input>(schema?: StandardSchema<Input, Output>): JsonBucket<Input, Output> {
     return new CheckedBucket(this, schema);
+  }
+
+  hash(key: Bytes): HashHandle {
+    return new BucketHash(new CollectionKey(this, key), TEXT);
+  }
+
+  list(key: Bytes): ListHandle {
+    return new BucketList(new CollectionKey(this, key), TEXT);
+  }
+
+  setOf(key: Bytes): SetHandle {
+    return new BucketSet(new CollectionKey(this, key), TEXT);
+  }
+
+  sortedSet(key: Bytes): SortedSetHandle {
+    return new BucketSortedSet(new CollectionKey(this, key), TEXT);
   }
 
   async lock<Result>(name: Bytes, work: Work<Result>, options?: LockOptions): Promise<Result> {

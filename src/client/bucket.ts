@@ -9,6 +9,8 @@
  */
 import { QuoinError } from '../base/errors.js';
 import type { Changes, WatchOptions } from './changes.js';
+import type { HashHandle, ListHandle, SetHandle, SortedSetHandle } from './collections/types.js';
+import type { Bytes, CallOptions, ChangeOptions } from './inputs.js';
 import type {
   ElectionOptions,
   HeldLock,
@@ -19,18 +21,13 @@ import type {
 } from './locks/options.js';
 import type { StandardSchema } from './standard-schema.js';
 
-export type Bytes = string | Uint8Array;
+export type { Bytes, CallOptions, ChangeOptions };
 
 export interface Entry {
   readonly value: Buffer;
   /** Changes with every write of the key; for `compareAndSet`. */
   readonly version: number;
   readonly expiresAt: Date | undefined;
-}
-
-export interface CallOptions {
-  /** Ends the call: it rejects with the signal's reason. A write that has been sent may happen all the same. */
-  readonly signal?: AbortSignal | undefined;
 }
 
 export interface ReadOptions extends CallOptions {
@@ -44,14 +41,6 @@ export interface ReadOptions extends CallOptions {
    * are spread over the nodes. Default: the newest value. Embedded nodes refuse it.
    */
   readonly maxStalenessMs?: number;
-}
-
-export interface ChangeOptions extends CallOptions {
-  /**
-   * Of a lock in this bucket: the write is refused with LOCK_LOST once the lock has passed on, however late it comes. Only buckets whose keys live
-   * together can check that; others refuse it with NOT_SUPPORTED.
-   */
-  readonly token?: number;
 }
 
 export interface ExpiryOptions extends ChangeOptions {
@@ -185,6 +174,14 @@ export interface Bucket {
   /** The same bucket with JSON values. A schema checks each value that is written or read. */
   json<Value>(): JsonBucket<Value>;
   json<Input, Output>(schema: StandardSchema<Input, Output>): JsonBucket<Input, Output>;
+  /**
+   * The hash under a key. This and the following handles ask the cluster only when one of their methods is called. Eventual buckets refuse these with
+   * NOT_SUPPORTED, and a key that holds something else with WRONG_TYPE. See docs/collections.md.
+   */
+  hash(key: Bytes): HashHandle;
+  list(key: Bytes): ListHandle;
+  setOf(key: Bytes): SetHandle;
+  sortedSet(key: Bytes): SortedSetHandle;
   /**
    * Keys as text, in no particular order. A key that is there throughout is seen at least once; one that comes or goes
    * meanwhile may or may not be. Bytes that are not valid UTF-8 become replacement characters: see `scanBytes`. In an

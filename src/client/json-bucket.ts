@@ -1,8 +1,4 @@
-/**
- * A bucket whose values are JSON. With a schema, a value is checked before it is written and after it was read. What is stored is the value as it
- * was handed over; what is read is what the schema makes of that, so a schema may turn texts into dates.
- */
-import { asError, QuoinError } from '../base/errors.js';
+/** A bucket whose values are JSON. */
 import {
   type Bucket,
   type Bytes,
@@ -13,7 +9,8 @@ import {
   type ReadOptions,
   type WriteOptions,
 } from './bucket.js';
-import { type StandardSchema, validated } from './standard-schema.js';
+import { jsonOf, valueInJson } from './json-text.js';
+import type { StandardSchema } from './standard-schema.js';
 
 function nameOf(key: Bytes): string {
   return typeof key === 'string' ? key : Buffer.from(key).toString('utf8');
@@ -77,31 +74,11 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     return await this.#decode(own, await this.bucket.getOrSet(own, encode, options));
   }
 
-  async #encode(key: Bytes, value: Input): Promise<string> {
-    const refuse = (reason: string): QuoinError =>
-      new QuoinError('WRONG_ARGUMENTS', `the value for key '${nameOf(key)}' is refused: ${reason}`);
-    let text: string | undefined;
-    try {
-      text = JSON.stringify(value);
-    } catch (error) {
-      throw refuse(asError(error).message);
-    }
-    if (text === undefined) throw refuse('it has no form in JSON');
-    if (this.#schema !== undefined) await validated(this.#schema, value, refuse);
-    return text;
+  #encode(key: Bytes, value: Input): Promise<string> {
+    return jsonOf(value, this.#schema, `the value for key '${nameOf(key)}'`);
   }
 
-  async #decode(key: Bytes, bytes: Buffer): Promise<Output> {
-    const refuse = (reason: string): QuoinError =>
-      new QuoinError('WRONG_TYPE', `the value of key '${nameOf(key)}' is not as expected: ${reason}`, {
-        remedy: 'Write the key again, or read it without the schema.',
-      });
-    let value: unknown;
-    try {
-      value = JSON.parse(bytes.toString('utf8'));
-    } catch {
-      throw refuse('it is not JSON');
-    }
-    return this.#schema === undefined ? (value as Output) : await validated(this.#schema, value, refuse);
+  #decode(key: Bytes, bytes: Buffer): Promise<Output> {
+    return valueInJson(bytes, this.#schema, `the value of key '${nameOf(key)}'`);
   }
 }

@@ -1,5 +1,6 @@
 /** The bucket handle of `quoin/client`: each method hands calls to the caller. */
 import { QuoinError } from '../base/errors.js';
+import type { PlainReply } from '../base/plain-reply.js';
 import {
   entriesQuestionOf,
   expectedOf,
@@ -30,6 +31,8 @@ import type { Call } from './call.js';
 import type { Caller } from './caller.js';
 import { ChangeIterator, type Changes, type WatchOptions } from './changes.js';
 import { ChangesCall } from './changes-call.js';
+import type { CollectionCommand } from './collections/command.js';
+import { CollectionCommandCall } from './collections/command-call.js';
 import { CommitCall } from './commit-call.js';
 import { EntriesCall, type EntriesPage } from './entries-call.js';
 import { BucketWords, EntryCall, ReadCall, type ReadChoice, RemoveCall, WriteCall } from './key-call.js';
@@ -160,6 +163,11 @@ export class KeyBucket extends BucketMethods {
   /** For near caches: keys that have changed behind a position. */
   async changedKeys(after: string | undefined, waitMs: number): Promise<ChangedKeys> {
     return await this.#caller.askInBackground(new ChangedKeysCall(this.name, after, waitMs), waitMs);
+  }
+
+  async runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
+    const token = command.isWrite ? tokenOf(options) : undefined;
+    return await this.#caller.run(new CollectionCommandCall(this.#words, command, token), options?.signal);
   }
 
   async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {

@@ -25,6 +25,7 @@ export class BucketWords {
   readonly entry: Buffer;
   readonly write: Buffer;
   readonly remove: Buffer;
+  readonly call: Buffer;
 
   constructor(name: string) {
     this.name = name;
@@ -34,6 +35,7 @@ export class BucketWords {
     this.entry = words('QUOIN.ENTRY');
     this.write = words('QUOIN.WRITE');
     this.remove = words('QUOIN.REMOVE');
+    this.call = words('QUOIN.CALL');
   }
 }
 

@@ -6,17 +6,18 @@
  */
 
 import { changedKeys } from '../api/changed-keys.js';
+import { collectionCallOf, plainReplyOf } from '../api/collection-call.js';
 import { refusalOfToken, submitUnder } from '../api/fenced-writes.js';
 import { errorOfReply } from '../api/gateway.js';
 import { LockQueue } from '../api/lock-queue.js';
 import { refusalOfReplicas } from '../api/quorum-choice.js';
 import { EventStream, eventsOnce } from '../api/watching.js';
-import type { QuorumChoice } from '../replication/request.js';
+import type { QuorumChoice, Request } from '../replication/request.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
 import type { NodeServer } from '../server/types.js';
 import type { WatchEvent } from '../server/watches/watch.js';
 import { registeredCommand } from '../store/registry.js';
-import { ErrorReply, NullArray, type Reply } from '../store/reply.js';
+import { ErrorReply, type Reply } from '../store/reply.js';
 import type { BucketDescription } from '../store/types.js';
 import {
   type Answered,
@@ -27,25 +28,22 @@ import {
   FENCED,
   LEAVE_PLACE,
   type Packet,
+  READ_COLLECTION,
   readCalls,
   TAKE_PLACE,
   WATCH,
+  WRITE_COLLECTION,
 } from './packet.js';
 import { stepsIn, transactionOf } from './transaction-steps.js';
 
 type Limits = Pick<NodeConfiguration['limits'], 'maxKeyBytes' | 'maxValueBytes'>;
 
-/**
- * Replies of these commands are bytes, numbers, null and lists of these; undefined for anything else. A number past 2^53 loses its last digits, and a
- * transaction that was refused is null.
- */
-function toAnswered(reply: Reply): Answered | undefined {
-  if (reply instanceof NullArray) return null;
-  if (typeof reply === 'bigint') return Number(reply);
-  if (reply === null || typeof reply === 'number' || Buffer.isBuffer(reply)) return reply;
-  if (!Array.isArray(reply)) return undefined;
-  const members = (reply as readonly Reply[]).map(toAnswered);
-  return members.some((member) => member === undefined) ? undefined : (members as Answered[]);
+function answeredOf(reply: Reply): Answered | ErrorReply {
+  try {
+    return reply instanceof ErrorReply ? reply : plainReplyOf(reply);
+  } catch (error) {
+    return ErrorReply.from(error);
+  }
 }
 
 /** By the same rules as the HTTP server. */
@@ -159,16 +157,12 @@ export class CallHost {
 
   /** `token`: of a lock that must be held. */
   #submit(call: Call, token: number | undefined, bucket: BucketDescription): void {
-    const definition = registeredCommand(call.command);
-    const args = this.#argumentsOf(call, token, bucket);
-    const refusal =
-      args instanceof ErrorReply
-        ? args
-        : (definition.validate?.(args) ?? refusalOfChoice(call.quorum, bucket));
-    if (args instanceof ErrorReply || refusal !== undefined) {
-      this.#complete(call.id, refusal ?? null);
+    const command = this.#commandOf(call, token, bucket);
+    if (command instanceof ErrorReply) {
+      this.#complete(call.id, command);
       return;
     }
+    const { definition, args } = command;
     // A transaction has the token in its arguments.
     submitUnder(this.#node, call.command === 'quoin.exec' ? undefined : token, {
       definition,
@@ -180,6 +174,25 @@ export class CallHost {
       quorum: call.quorum,
       completion: { complete: (reply) => this.#complete(call.id, reply) },
     });
+  }
+
+  /** The command for the store, or why it is refused. */
+  #commandOf(
+    call: Call,
+    token: number | undefined,
+    bucket: BucketDescription,
+  ): Pick<Request, 'definition' | 'args'> | ErrorReply {
+    if (call.command === READ_COLLECTION || call.command === WRITE_COLLECTION) {
+      try {
+        return collectionCallOf(call.args, { bucket, token, limits: this.#limits });
+      } catch (error) {
+        return ErrorReply.from(error);
+      }
+    }
+    const definition = registeredCommand(call.command);
+    const args = this.#argumentsOf(call, token, bucket);
+    if (args instanceof ErrorReply) return args;
+    return definition.validate?.(args) ?? refusalOfChoice(call.quorum, bucket) ?? { definition, args };
   }
 
   async #watch({ args }: Call, bucket: BucketDescription): Promise<Answered> {
@@ -248,14 +261,8 @@ export class CallHost {
   #complete(id: number, reply: Reply): void {
     // Most answers leave with the node's turn, before this callback runs.
     if (this.#answers.empty) setImmediate(() => this.flush());
-    if (reply instanceof ErrorReply) {
-      const { code, message } = errorOfReply(reply);
-      this.#answers.error(id, { code, message });
-      return;
-    }
-    const answered = toAnswered(reply);
-    if (answered === undefined)
-      this.#answers.error(id, { code: 'INTERNAL', message: 'a reply of an unexpected shape' });
+    const answered = answeredOf(reply);
+    if (answered instanceof ErrorReply) this.#answers.error(id, errorOfReply(answered));
     else this.#answers.value(id, answered);
   }
 }

@@ -35,6 +35,7 @@ import {
   changeOf,
   type WatchOptions,
 } from '../client/changes.js';
+import type { CollectionCommand } from '../client/collections/command.js';
 import { Computations } from '../client/computations.js';
 import type { LockPlace, PlaceWish } from '../client/locks/lock-places.js';
 import type { ChangedKeys } from '../client/near-cache/changed-keys.js';
@@ -48,8 +49,10 @@ import {
   type CommandName,
   FENCED,
   LEAVE_PLACE,
+  READ_COLLECTION,
   TAKE_PLACE,
   WATCH,
+  WRITE_COLLECTION,
 } from './packet.js';
 import { argumentsOfStep } from './transaction-steps.js';
 
@@ -166,6 +169,13 @@ export class EmbeddedBucket extends BucketMethods {
   async getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined> {
     const answered = await this.#change('getdel', [toBuffer(key)], options);
     return answered === null ? undefined : bytesOf(answered);
+  }
+
+  async runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<Answered> {
+    const words = [Buffer.from(command.name), ...command.args];
+    return await (command.isWrite
+      ? this.#change(WRITE_COLLECTION, words, options)
+      : this.#call(READ_COLLECTION, words, options));
   }
 
   async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {

@@ -14,6 +14,7 @@
  */
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
 import { ERRORS, type ErrorCode } from '../base/errors.js';
+import type { PlainReply } from '../base/plain-reply.js';
 import type { QuorumChoice } from '../replication/request.js';
 import type { Failure } from './protocol.js';
 
@@ -40,19 +41,22 @@ export const TAKE_PLACE = 'take-place';
 export const LEAVE_PLACE = 'leave-place';
 /** Stands for another command, which is carried out only while a token holds its lock (token, name of the command, its arguments). */
 export const FENCED = 'fenced';
+/** Stand for a command that reads a collection, and for one that changes it (name of the command, its arguments). */
+export const READ_COLLECTION = 'read-collection';
+export const WRITE_COLLECTION = 'write-collection';
 
 /** What a bucket handle asks for, commands of the store and those that stand for one; a call has their index in this list. */
 export const COMMANDS = [
   ...(['quoin.get', 'quoin.put', 'quoin.delete', 'quoin.list', 'quoin.range', 'quoin.exec'] as const),
   ...(['exists', 'getdel', 'incrby', 'persist', 'pexpire'] as const),
-  ...([WATCH, TAKE_PLACE, LEAVE_PLACE, FENCED, CHANGED] as const),
+  ...([WATCH, TAKE_PLACE, LEAVE_PLACE, FENCED, CHANGED, READ_COLLECTION, WRITE_COLLECTION] as const),
 ];
 export type CommandName = (typeof COMMANDS)[number];
 
 /** A place in a queue whose client does not know of it ends by itself. */
 const READS: ReadonlySet<CommandName> = new Set([
   ...(['quoin.get', 'quoin.list', 'quoin.range', 'exists'] as const),
-  ...([WATCH, TAKE_PLACE, LEAVE_PLACE, CHANGED] as const),
+  ...([WATCH, TAKE_PLACE, LEAVE_PLACE, CHANGED, READ_COLLECTION] as const),
 ]);
 
 export function isWrite(command: CommandName): boolean {
@@ -74,7 +78,7 @@ export interface Call {
 }
 
 /** A reply between the threads: bytes, numbers, null and lists of these. */
-export type Answered = null | number | Buffer | readonly Answered[];
+export type Answered = PlainReply;
 
 /** The buffers of a packet, to be transferred with it. */
 export function buffersOf(packet: Packet): ArrayBuffer[] {

@@ -71,3 +71,8 @@ test('an application that stops tracing gets no further spans', async () => {
   await client.bucket().set('a', '1');
   expect(spans.getFinishedSpans()).toEqual([]);
 });
+
+test('the span of a typed handle has the name of its command', async () => {
+  expect(await client.bucket().hash('user:1').get('name')).toBeUndefined();
+  expect(spans.getFinishedSpans().map(({ name }) => name)).toEqual(['HGET default']);
+});

@@ -4,7 +4,7 @@ import { CallHost } from '../../src/embed/call-host.js';
 import { EmbeddedBucket } from '../../src/embed/embedded-bucket.js';
 import { type Answered, type Call, CallWriter, type Packet, readAnswers } from '../../src/embed/packet.js';
 import type { Failure } from '../../src/embed/protocol.js';
-import { SimpleString } from '../../src/store/reply.js';
+import { PushReply } from '../../src/store/reply.js';
 import { FakeNode } from '../support/fake-node.js';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
@@ -78,7 +78,7 @@ describe('calls of an application', () => {
   });
 
   test('get an answer even where the reply is none that can cross', async () => {
-    node.store.execute = () => new SimpleString('OK');
+    node.store.execute = () => new PushReply([]);
     send(put(1, 'k'));
     await turn();
     expect(outcomes.get(1)).toMatchObject({ code: 'INTERNAL' });

@@ -64,6 +64,16 @@ describe('the documentation', () => {
       expect([await end(program), program.output()]).toEqual([0, expect.not.stringContaining('Error')]);
     }
   });
+
+  test('shows programs with collections that print what their comments say', async () => {
+    const codes = programsIn('docs/collections.md', 'quoin');
+    expect(codes.length).toBeGreaterThan(0);
+    for (const code of codes) {
+      const printed = [...code.matchAll(/console\.log\(.*; \/\/ (.*\n)/g)].map(([, line]) => line).join('');
+      const program = await run(code);
+      expect([await end(program), program.output()]).toEqual([0, printed]);
+    }
+  });
 });
 
 describe('a cluster in this process', () => {

@@ -15,7 +15,7 @@ import type { HandleOptions } from '../../src/client/near-cache/options.js';
 import { CallHost } from '../../src/embed/call-host.js';
 import { type Caller, EmbeddedBucket } from '../../src/embed/embedded-bucket.js';
 import { type Answered, CallWriter, readAnswers } from '../../src/embed/packet.js';
-import { createFakeCluster, type FakeNode, setAddresses } from './fake-node.js';
+import { createFakeCluster, type FakeNode, type FakeStore, setAddresses } from './fake-node.js';
 
 export const WAYS = ['HTTP', 'the Redis protocol', 'a proxy', 'an embedded node'] as const;
 export type Way = (typeof WAYS)[number];
@@ -85,8 +85,8 @@ async function untilPipelined(nodes: readonly FakeNode[], bucket: Bucket): Promi
 }
 
 /** `resp`: false where the nodes' Redis ports cannot be reached. */
-async function openNodes(resp: boolean) {
-  const nodes = createFakeCluster(3);
+async function openNodes(resp: boolean, store: FakeStore | undefined) {
+  const nodes = createFakeCluster(3, store);
   const http = await Promise.all(nodes.map((node) => startHttpServer({ node, address: '127.0.0.1:0' })));
   const redis = await Promise.all(
     resp ? nodes.map((node) => startRespServer({ node, address: '127.0.0.1:0' })) : [],
@@ -100,8 +100,12 @@ async function openNodes(resp: boolean) {
   return { nodes, addresses, servers: [...http, ...redis] };
 }
 
-export async function openWay(way: Way, options: Partial<ConnectOptions> = {}): Promise<OpenWay> {
-  const { nodes, addresses, servers } = await openNodes(way !== 'HTTP');
+export async function openWay(
+  way: Way,
+  options: Partial<ConnectOptions> = {},
+  store?: FakeStore,
+): Promise<OpenWay> {
+  const { nodes, addresses, servers } = await openNodes(way !== 'HTTP', store);
   const closeAll = async (): Promise<void> => {
     await Promise.all(servers.map((server) => server.close()));
   };

@@ -775,8 +775,7 @@ function equalRuns(groups: readonly GroupDescription[]): Uint16Array {
 }
 
 /** Fake nodes `n1`... that share one store and know each other. Their addresses are filled in by `setAddresses`. */
-export function createFakeCluster(size: number): FakeNode[] {
-  const store = new FakeStore();
+export function createFakeCluster(size: number, store = new FakeStore()): FakeNode[] {
   const nodes = Array.from({ length: size }, (_, index) => describeNode(`n${index + 1}`));
   return nodes.map(({ id }) => new FakeNode({ id, store, nodes }));
 }

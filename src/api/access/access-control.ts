@@ -13,7 +13,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type CommandRight, rightTo } from '../../access/commands.js';
-import { type Denial, Rights } from '../../access/rights.js';
+import { type Denial, Rights, type RightsRequest } from '../../access/rights.js';
 import {
   DEFAULT_USER,
   type KnownUsers,
@@ -23,6 +23,8 @@ import {
 } from '../../access/user.js';
 import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { CommandDefinition } from '../../store/command.js';
+import { shapeOf } from '../../store/command-keys.js';
 import { ONE_KEY } from '../../store/shapes.js';
 import type { AuditLog } from './audit.js';
 import { DenialLog } from './denial-log.js';
@@ -297,16 +299,31 @@ function rightNamed(name: string): CommandRight {
 /** Throws NOT_PERMITTED unless the caller's user may do this. */
 export function checkRights(
   access: AccessControl,
-  { account, from }: Caller,
-  { right: name, bucket, key, prefix }: OperationNeed,
+  caller: Caller,
+  { right, bucket, key, prefix }: OperationNeed,
 ): void {
+  const args = key === undefined ? [] : [key];
+  checkRequest(access, caller, { right: rightNamed(right), bucket, shape: ONE_KEY, args, prefix });
+}
+
+/** The same for a command of the store with its arguments. */
+export function checkCommandRights(
+  access: AccessControl,
+  caller: Caller,
+  bucket: string,
+  { definition, args }: { readonly definition: CommandDefinition; readonly args: readonly Buffer[] },
+): void {
+  const { name, subcommands } = definition;
+  const right = subcommands && rightTo(`${name}|${args[0]?.toString('latin1').toLowerCase()}`);
+  const shape = shapeOf(definition, args);
+  checkRequest(access, caller, { right: right ?? rightNamed(name), bucket, shape, args });
+}
+
+function checkRequest(access: AccessControl, { account, from }: Caller, request: RightsRequest): void {
   // The user may have been removed or changed while a stream or a body was read.
   access.follow();
   if (account.isRemoved) throw new QuoinError('NOT_AUTHENTICATED', `user '${account.name}' was removed`);
-  const right = rightNamed(name);
-  if (account.rights.mayAlways(right)) return;
-  const args = key === undefined ? [] : [key];
-  const denial = account.rights.denial({ right, bucket, shape: ONE_KEY, args, prefix });
+  const denial = account.rights.denial(request);
   if (denial === undefined) return;
   access.denials.add({ ...denial, user: account.name, from });
   throw new QuoinError('NOT_PERMITTED', refusalText(account.name, denial));

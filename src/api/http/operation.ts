@@ -65,7 +65,7 @@ function wrong(place: string, message: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', `${place}: ${message}`);
 }
 
-function bytesOf(value: unknown, place: string): Buffer {
+export function bytesOf(value: unknown, place: string): Buffer {
   if (typeof value === 'string') return Buffer.from(value, 'utf8');
   const base64 = isObject(value) && Object.keys(value).length === 1 ? value.base64 : undefined;
   if (typeof base64 === 'string' && /^[A-Za-z0-9+/]*={0,2}$/.test(base64))

@@ -20,7 +20,7 @@ import type { ReplyTransform } from './transaction.js';
 import { lower } from './words.js';
 
 /** Words of the option `STAMP`, with its name. */
-const STAMP_WORDS = 5;
+export const STAMP_WORDS = 5;
 const SESSION = /^(?!0{16})[0-9a-f]{16}$/;
 const BAD_STAMP = invalidArgument(
   'STAMP needs a session of 16 lower-case hex digits, a sequence from 1 on, the lowest one without an answer, and a version or 0',

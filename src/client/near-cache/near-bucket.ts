@@ -1,4 +1,5 @@
 /** A bucket whose reads are answered from memory while the cluster says that nothing has changed. */
+import type { PlainReply } from '../../base/plain-reply.js';
 import { stalenessOf } from '../arguments.js';
 import {
   type Bytes,
@@ -18,6 +19,7 @@ import {
 } from '../bucket.js';
 import { BucketMethods } from '../bucket-methods.js';
 import type { Changes, WatchOptions } from '../changes.js';
+import type { CollectionCommand, CommandRunner } from '../collections/command.js';
 import type { LockPlace, LockPlaces, PlaceWish } from '../locks/lock-places.js';
 import { runTransaction, type TransactionalBucket, type TransactionStep } from '../transaction.js';
 import type { NearEntry } from './entries.js';
@@ -38,13 +40,13 @@ function ownValueOf({ value }: NearEntry): Buffer | undefined {
 }
 
 export class NearBucket extends BucketMethods {
-  readonly #source: TransactionalBucket & LockPlaces;
+  readonly #source: TransactionalBucket & LockPlaces & CommandRunner;
   readonly #cache: NearCache;
   readonly #follower: NearCacheFollower;
   readonly #maxStalenessMs: number;
 
   constructor(
-    source: TransactionalBucket & LockPlaces,
+    source: TransactionalBucket & LockPlaces & CommandRunner,
     cache: NearCache,
     follower: NearCacheFollower,
     maxStalenessMs: number,
@@ -161,6 +163,12 @@ export class NearBucket extends BucketMethods {
   async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
     const written = steps.filter(({ write }) => write !== undefined).map(({ key }) => nameOf(key));
     return await this.#cache.write(written, () => this.#source.commit(steps, options));
+  }
+
+  /** Collections are not cached, but a write may create a key that the cache knows as absent. */
+  runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
+    if (!command.isWrite) return this.#source.runCommand(command, options);
+    return this.#write(command.key, () => this.#source.runCommand(command, options));
   }
 
   scanBytes(options?: ScanOptions): AsyncIterable<Buffer> {

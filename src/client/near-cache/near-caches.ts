@@ -1,6 +1,7 @@
 /** The near caches of one client or embedded cluster: all handles on a bucket share one. */
 import { QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket.js';
+import type { CommandRunner } from '../collections/command.js';
 import type { LockPlaces } from '../locks/lock-places.js';
 import type { TransactionalBucket } from '../transaction.js';
 import { type AskChangedKeys, NearCacheFollower } from './follower.js';
@@ -9,7 +10,7 @@ import { NearCache } from './near-cache.js';
 import { type HandleOptions, nearCacheOf } from './options.js';
 
 /** A bucket that can tell which of its keys have changed. */
-export interface FollowedBucket extends TransactionalBucket, LockPlaces {
+export interface FollowedBucket extends TransactionalBucket, LockPlaces, CommandRunner {
   readonly changedKeys: AskChangedKeys;
 }
 

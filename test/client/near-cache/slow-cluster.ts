@@ -118,6 +118,7 @@ export class SlowCluster extends BucketMethods {
   entries = unused;
   watch = unused;
   commit = unused;
+  runCommand = unused;
   takePlace = unused;
   leavePlace = unused;
   readonly closing = undefined;

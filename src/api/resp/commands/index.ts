@@ -27,6 +27,7 @@ import { ping } from './ping.js';
 import { publish, spublish } from './publish.js';
 import { pubsub } from './pubsub.js';
 import { quit } from './quit.js';
+import { quoinCall } from './quoin-call.js';
 import { quoinEntry } from './quoin-entry.js';
 import { quoinHold } from './quoin-hold.js';
 import { quoinHas, quoinIncrement, quoinTake, quoinTouch } from './quoin-on-key.js';
@@ -75,6 +76,7 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
   pubsub,
   punsubscribe,
   quit,
+  quoinCall,
   quoinEntry,
   quoinHas,
   quoinHold,

@@ -16,7 +16,7 @@ import { CallOptions, submitCall } from '../bucket-call.js';
 import type { ConnectionCommand } from '../connection-command.js';
 import { KEY_BEHIND_BUCKET, READ_OPTIONS } from './quoin-read.js';
 
-const WRITE_OPTIONS: ReadonlySet<string> = new Set(['token', 'stamp']);
+export const WRITE_OPTIONS: ReadonlySet<string> = new Set(['token', 'stamp']);
 const STAMP = '[TOKEN token] [STAMP session sequence acknowledged-below version]';
 const NEVER = '0';
 

@@ -1,0 +1,99 @@
+/**
+ * A command on a hash, list, set, sorted set or stream, in Redis's words. The typed handles of `quoin/client` and of embedded nodes send all their
+ * methods this way: as `QUOIN.CALL`, as `POST /v1/commands/{bucket}`, or in a packet to the node's thread.
+ */
+import { QuoinError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
+import type { PlainReply } from '../base/plain-reply.js';
+import { checkArity, quotedWord } from '../store/arguments.js';
+import { scoreText } from '../store/collections/scores.js';
+import type { CommandDefinition } from '../store/command.js';
+import { keyCount, keyIndex, shapeOf } from '../store/command-keys.js';
+import { refusalOf } from '../store/quorum/commands.js';
+import { commandByName } from '../store/registry.js';
+import { replicationOf } from '../store/replication/index.js';
+import {
+  DoubleReply,
+  ErrorReply,
+  isArrayReply,
+  MapReply,
+  NullArray,
+  PairsReply,
+  type Reply,
+  SetReply,
+  SimpleString,
+} from '../store/reply.js';
+import type { BucketDescription } from '../store/types.js';
+import { checkKey, checkValue, errorOfReply, type Gateway } from './gateway.js';
+
+const CATEGORIES: ReadonlySet<string> = new Set(['hash', 'list', 'set', 'sorted-set', 'stream']);
+/** No command has a longer name. */
+const LONGEST_NAME_BYTES = 64;
+
+export interface CollectionCall {
+  readonly definition: CommandDefinition;
+  /** The words after the name. */
+  readonly args: readonly Buffer[];
+  /** The first of its keys. */
+  readonly key: Buffer;
+}
+
+export interface CollectionTarget {
+  readonly bucket: BucketDescription;
+  /** Of a lock that must be held. */
+  readonly token: number | undefined;
+  readonly limits: Pick<Gateway, 'maxKeyBytes' | 'maxValueBytes'>;
+}
+
+function definitionOf(name: Buffer | undefined): CommandDefinition {
+  if (name === undefined) throw new QuoinError('WRONG_ARGUMENTS', 'the command is missing');
+  const definition = commandByName(name.toString('latin1', 0, LONGEST_NAME_BYTES).toLowerCase());
+  if (definition !== undefined && definition.internal !== true && CATEGORIES.has(definition.category))
+    return definition;
+  throw new QuoinError(
+    'UNKNOWN_COMMAND',
+    `'${quotedWord(name)}' is not a command on a hash, list, set, sorted set or stream`,
+  );
+}
+
+export function checkWordCount(count: number): void {
+  if (count > LIMITS.maxArguments)
+    throw new QuoinError('REQUEST_TOO_LARGE', `a command has at most ${LIMITS.maxArguments} words`);
+}
+
+/** Checks everything except the user's rights. `words`: the name and the arguments. Throws `QuoinError`. */
+export function collectionCallOf(
+  words: readonly Buffer[],
+  { bucket, token, limits }: CollectionTarget,
+): CollectionCall {
+  checkWordCount(words.length);
+  const definition = definitionOf(words[0]);
+  const args = words.slice(1);
+  const refusal = replicationOf(bucket).linearizable
+    ? (checkArity(definition, args.length) ?? definition.validate?.(args))
+    : refusalOf(definition, bucket);
+  if (refusal !== undefined) throw errorOfReply(refusal);
+  if (token !== undefined && !definition.isWrite)
+    throw new QuoinError('WRONG_ARGUMENTS', `a token is for writes, and '${definition.name}' only reads`);
+  const shape = shapeOf(definition, args);
+  const keys = keyCount(shape, args.length);
+  if (keys === 0) throw new QuoinError('WRONG_ARGUMENTS', `'${definition.name}' needs a key here`);
+  for (let n = 0; n < keys; n++) checkKey(limits, args[keyIndex(shape, n)]!);
+  for (const word of args) checkValue(limits, word);
+  return { definition, args, key: args[keyIndex(shape, 0)]! };
+}
+
+/** A reply in the shapes of RESP2. A number past 2^53 loses its last digits. Throws an error that the reply contains. */
+export function plainReplyOf(reply: Reply): PlainReply {
+  if (reply === null || typeof reply === 'number' || Buffer.isBuffer(reply)) return reply;
+  if (isArrayReply(reply)) return reply.map(plainReplyOf);
+  if (typeof reply === 'bigint' || typeof reply === 'boolean') return Number(reply);
+  if (reply instanceof NullArray) return null;
+  if (reply instanceof DoubleReply) return Buffer.from(scoreText(reply.value));
+  if (reply instanceof SimpleString) return Buffer.from(reply.text);
+  if (reply instanceof SetReply) return reply.members.map(plainReplyOf);
+  if (reply instanceof PairsReply) return reply.pairs.flat().map(plainReplyOf);
+  if (reply instanceof MapReply) return reply.entries.flat().map(plainReplyOf);
+  if (reply instanceof ErrorReply) throw errorOfReply(reply);
+  throw new QuoinError('INTERNAL', 'a reply of an unexpected shape');
+}

@@ -1,0 +1,47 @@
+/** QUOIN.CALL bucket [TOKEN token] [STAMP session sequence acknowledged-below version] command arg [arg ...] -> the reply of that command */
+import { ErrorReply } from '../../../store/reply.js';
+import { checkCommandRights } from '../../access/access-control.js';
+import { collectionCallOf } from '../../collection-call.js';
+import { CallOptions, findBucket, STAMP_WORDS, submitCall } from '../bucket-call.js';
+import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
+import { lower } from '../words.js';
+import { WRITE_OPTIONS } from './quoin-on-key.js';
+
+/** The position of the command's name, behind the options. */
+function startOfCommand(words: readonly Buffer[]): number {
+  let at = 1;
+  for (let word = lower(words[at]); WRITE_OPTIONS.has(word); word = lower(words[at]))
+    at += word === 'stamp' ? STAMP_WORDS : 2;
+  return at;
+}
+
+export const quoinCall: ConnectionCommand = {
+  ...KEYLESS,
+  name: 'quoin.call',
+  arity: -4,
+  flags: ['write'],
+  category: 'generic',
+  since: '0.3.0',
+  summary:
+    'Runs a command on a collection of any bucket; happens once however often it is sent with one STAMP.',
+  syntax: 'bucket [TOKEN token] [STAMP session sequence acknowledged-below version] command arg...',
+  complexity: 'That of the command',
+  inTransaction: 'refused',
+  run(client, words, server) {
+    const start = startOfCommand(words);
+    const options = new CallOptions();
+    const wrong = options.read(words.slice(0, start), 1, WRITE_OPTIONS);
+    if (wrong !== undefined) return wrong;
+    const bucket = findBucket(words[0], server);
+    if (bucket instanceof ErrorReply) return bucket;
+    const { access, limits } = server;
+    const call = collectionCallOf(words.slice(start), { bucket, token: options.token, limits });
+    checkCommandRights(
+      access,
+      { account: client.account, from: client.link.remoteAddress },
+      bucket.name,
+      call,
+    );
+    return submitCall(client, server, call.definition, [words[0]!, call.key], call.args, options, undefined);
+  },
+};

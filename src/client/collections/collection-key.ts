@@ -1,0 +1,79 @@
+/** The key of a collection in its bucket: typed handles run their commands through it. */
+import type { PlainReply } from '../../base/plain-reply.js';
+import { checkPageSize, tokenOf } from '../arguments.js';
+import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { bytesIn, type CollectionCommand, type CommandRunner, integerIn, itemsIn } from './command.js';
+import type { PageOptions } from './types.js';
+import { checkOptions } from './words.js';
+
+/** Bytes that do not change any more, or text. A value that a schema still checks is a Promise. */
+export type Word = Buffer | string | Promise<Buffer>;
+
+const FIRST_CURSOR = Buffer.from('0');
+
+function isReady(words: readonly Word[]): words is readonly (Buffer | string)[] {
+  return !words.some((word) => word instanceof Promise);
+}
+
+export class CollectionKey {
+  readonly bytes: Buffer;
+  readonly #bucket: CommandRunner;
+
+  constructor(bucket: CommandRunner, key: Bytes) {
+    this.#bucket = bucket;
+    this.bytes = ownBytes(key);
+  }
+
+  /** `words`: those behind the key, as for the next two methods. */
+  read(name: string, words: readonly Word[], options: CallOptions | undefined): Promise<PlainReply> {
+    return this.run({ name, isWrite: false }, [this.bytes, ...words], options);
+  }
+
+  /** A read whose reply may be large. */
+  readBulk(name: string, words: readonly Word[], options: CallOptions | undefined): Promise<PlainReply> {
+    return this.run({ name, isWrite: false, isBulky: true }, [this.bytes, ...words], options);
+  }
+
+  write(name: string, words: readonly Word[], options: ChangeOptions | undefined): Promise<PlainReply> {
+    return this.run({ name, isWrite: true }, [this.bytes, ...words], options);
+  }
+
+  /** A write that answers with a count. Without words nothing is sent, and the count is 0. */
+  async writeMany(name: string, words: readonly Word[], options: ChangeOptions | undefined): Promise<number> {
+    return words.length === 0 ? 0 : integerIn(await this.write(name, words, options));
+  }
+
+  /** `words`: all behind the name. */
+  async run(
+    command: Omit<CollectionCommand, 'key' | 'args'>,
+    words: readonly Word[],
+    options: ChangeOptions | undefined,
+  ): Promise<PlainReply> {
+    const ready = isReady(words) ? words : await Promise.all(words.map(async (word) => await word));
+    checkOptions(options);
+    const args = ready.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
+    return await this.#bucket.runCommand({ ...command, key: this.bytes, args }, options);
+  }
+
+  /** `counting`: the command that counts the elements. It runs first, so that a key of another type is refused and stays. */
+  async clear(counting: string, options: ChangeOptions | undefined): Promise<void> {
+    const token = tokenOf(options);
+    await this.read(counting, [], options);
+    await this.#bucket.delete(this.bytes, { signal: options?.signal, ...(token !== undefined && { token }) });
+  }
+
+  /** The pages of HSCAN or SSCAN. */
+  async *scan(
+    name: string,
+    options: PageOptions | undefined,
+    ...more: readonly string[]
+  ): AsyncIterable<readonly PlainReply[]> {
+    const count = String(checkPageSize(options?.pageSize));
+    let cursor: Buffer = FIRST_CURSOR;
+    do {
+      const [next, page] = itemsIn(await this.readBulk(name, [cursor, 'COUNT', count, ...more], options));
+      yield itemsIn(page);
+      cursor = bytesIn(next);
+    } while (!cursor.equals(FIRST_CURSOR));
+  }
+}

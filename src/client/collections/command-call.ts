@@ -1,0 +1,89 @@
+/** A command of a typed handle over the network: `QUOIN.CALL` over the Redis protocol, `POST /v1/commands/{bucket}` over HTTP. */
+import { type PlainReply, replyToJson } from '../../base/plain-reply.js';
+import type { HttpAnswer, HttpRequest } from '../exchange.js';
+import { type BucketWords, KeyCall, TOKEN } from '../key-call.js';
+import { keyIn, queryOf } from '../key-requests.js';
+import { errorIn, jsonObjectOf } from '../problem.js';
+import type { RequestWriter } from '../request-writer.js';
+import { failureOf } from '../resp-failure.js';
+import { RespError, type RespValue } from '../resp-reader.js';
+import { STAMP_WORDS, type WriteStamp } from '../write-sessions.js';
+import type { CollectionCommand } from './command.js';
+
+/** What a word takes besides its bytes, so that a command of very many empty words counts as large, too. */
+const WORD_BYTES = 8;
+
+function replyOfResp(value: RespValue): PlainReply {
+  if (Array.isArray(value)) return value.map(replyOfResp);
+  if (value instanceof RespError) throw failureOf(value);
+  if (typeof value === 'string') return Buffer.from(value);
+  return typeof value === 'bigint' ? Number(value) : value;
+}
+
+function replyOfJson(value: unknown): PlainReply {
+  if (value === null || typeof value === 'number') return value;
+  return Array.isArray(value) ? value.map(replyOfJson) : keyIn(value);
+}
+
+export class CollectionCommandCall extends KeyCall<PlainReply> {
+  readonly #command: CollectionCommand;
+  readonly #token: number | undefined;
+  readonly #sizeBytes: number;
+
+  constructor(words: BucketWords, command: CollectionCommand, token: number | undefined) {
+    super(words, command.key);
+    this.#command = command;
+    this.#token = token;
+    this.#sizeBytes = command.args.reduce((sum, { length }) => sum + length + WORD_BYTES, 0);
+  }
+
+  override get operation(): string {
+    return this.#command.name;
+  }
+
+  get isWrite(): boolean {
+    return this.#command.isWrite;
+  }
+
+  override get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  override get isPipelined(): boolean {
+    return super.isPipelined && this.#command.isBulky !== true;
+  }
+
+  write(writer: RequestWriter, stamp: WriteStamp | undefined): void {
+    const { name, args } = this.#command;
+    const optionWords = (this.#token === undefined ? 0 : 2) + (stamp === undefined ? 0 : STAMP_WORDS);
+    writer.begin(3 + optionWords + args.length);
+    writer.encoded(this.words.call);
+    if (this.#token !== undefined) {
+      writer.encoded(TOKEN);
+      writer.number(this.#token);
+    }
+    stamp?.write(writer);
+    writer.word(name);
+    for (const word of args) writer.bytes(word);
+  }
+
+  resultOf(value: RespValue): PlainReply {
+    return replyOfResp(value);
+  }
+
+  request(): HttpRequest {
+    const { name, args } = this.#command;
+    return {
+      method: 'POST',
+      path: `/v1/commands/${this.words.name}${queryOf({ token: this.#token })}`,
+      headers: { 'content-type': 'application/json' },
+      body: Buffer.from(JSON.stringify([name, ...args.map(replyToJson)])),
+    };
+  }
+
+  resultOfAnswer(answer: HttpAnswer, url: string): PlainReply {
+    // The command has not found what it needs, or the node is too old to have the route.
+    if (answer.status === 404) throw errorIn(answer, url);
+    return replyOfJson(jsonObjectOf(answer.body)?.reply);
+  }
+}

@@ -1,0 +1,31 @@
+/** Fields with values, as hashes and the entries of streams have them. */
+import type { PlainReply } from '../../base/plain-reply.js';
+import { type Bytes, ownBytes } from '../bucket.js';
+import type { Codec } from './codecs.js';
+import type { Word } from './collection-key.js';
+import { pairsIn, textIn } from './command.js';
+import { pairsOf } from './words.js';
+
+type Pairs<Input> = Iterable<readonly [field: Bytes, value: Input]>;
+export type Fields<Input> = Readonly<Record<string, Input>> | Pairs<Input>;
+
+function isObject<Input>(fields: Fields<Input>): fields is Readonly<Record<string, Input>> {
+  return typeof fields === 'object' && fields !== null && !(Symbol.iterator in fields);
+}
+
+export function fieldWords<Input>(fields: Fields<Input>, codec: Codec<unknown, Input>): Word[] {
+  const pairs = isObject(fields) ? Object.entries(fields) : pairsOf(fields);
+  // All fields are checked before a value is encoded, whose Promise would else be left without a handler.
+  const names = pairs.map(([field]) => ownBytes(field));
+  return pairs.flatMap(([, value], index) => [names[index]!, codec.encode(value)]);
+}
+
+/** `reply`: fields and values in turn. */
+export async function objectIn<Value>(
+  reply: PlainReply | undefined,
+  codec: Codec<Value, never>,
+): Promise<Record<string, Value>> {
+  const entries: (readonly [string, Value])[] = [];
+  for (const [field, value] of pairsIn(reply)) entries.push([textIn(field), await codec.decode(value)]);
+  return Object.fromEntries(entries);
+}

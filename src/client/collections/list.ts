@@ -1,0 +1,113 @@
+/** A list of a bucket. Its methods are described in `types.ts`. */
+import { checkPageSize } from '../arguments.js';
+import type { Bytes, CallOptions, ChangeOptions } from '../bucket.js';
+import type { StandardSchema } from '../standard-schema.js';
+import { BYTES, type Codec, decodeAll, JsonCodec } from './codecs.js';
+import type { CollectionKey } from './collection-key.js';
+import { integerIn, itemsIn } from './command.js';
+import type { ListHandle, PageOptions } from './types.js';
+import { arrayOf, integerWord, sliceWords } from './words.js';
+
+export class BucketList<Value, Input> implements ListHandle<Value, Input> {
+  readonly #key: CollectionKey;
+  readonly #codec: Codec<Value, Input>;
+
+  constructor(key: CollectionKey, codec: Codec<Value, Input>) {
+    this.#key = key;
+    this.#codec = codec;
+  }
+
+  async length(options?: CallOptions): Promise<number> {
+    return integerIn(await this.#key.read('LLEN', [], options));
+  }
+
+  push(value: Input, options?: ChangeOptions): Promise<number> {
+    return this.#add('RPUSH', [value], options);
+  }
+
+  async pushMany(values: Iterable<Input>, options?: ChangeOptions): Promise<number> {
+    return await this.#add('RPUSH', arrayOf(values), options);
+  }
+
+  unshift(value: Input, options?: ChangeOptions): Promise<number> {
+    return this.#add('LPUSH', [value], options);
+  }
+
+  async unshiftMany(values: Iterable<Input>, options?: ChangeOptions): Promise<number> {
+    return await this.#add('LPUSH', arrayOf(values).reverse(), options);
+  }
+
+  async #add(name: string, values: readonly Input[], options: ChangeOptions | undefined): Promise<number> {
+    if (values.length === 0) return await this.length(options);
+    const words = values.map((value) => this.#codec.encode(value));
+    return integerIn(await this.#key.write(name, words, options));
+  }
+
+  pop(options?: ChangeOptions): Promise<Value | undefined> {
+    return this.#take('RPOP', options);
+  }
+
+  shift(options?: ChangeOptions): Promise<Value | undefined> {
+    return this.#take('LPOP', options);
+  }
+
+  async #take(name: string, options: ChangeOptions | undefined): Promise<Value | undefined> {
+    const reply = await this.#key.write(name, [], options);
+    return reply === null ? undefined : await this.#codec.decode(reply);
+  }
+
+  async at(index: number, options?: CallOptions): Promise<Value | undefined> {
+    const reply = await this.#key.read('LINDEX', [integerWord('an index', index)], options);
+    return reply === null ? undefined : await this.#codec.decode(reply);
+  }
+
+  async set(index: number, value: Input, options?: ChangeOptions): Promise<void> {
+    await this.#key.write('LSET', [integerWord('an index', index), this.#codec.encode(value)], options);
+  }
+
+  async slice(start?: number, end?: number, options?: CallOptions): Promise<Value[]> {
+    const reply = await this.#key.read('LRANGE', sliceWords(start, end), options);
+    return await decodeAll(this.#codec, itemsIn(reply));
+  }
+
+  async trim(start: number, end?: number, options?: ChangeOptions): Promise<void> {
+    await this.#key.write('LTRIM', sliceWords(start, end), options);
+  }
+
+  async indexOf(value: Input, options?: CallOptions): Promise<number> {
+    return integerIn((await this.#key.read('LPOS', [this.#codec.encode(value)], options)) ?? -1);
+  }
+
+  async includes(value: Input, options?: CallOptions): Promise<boolean> {
+    return (await this.indexOf(value, options)) >= 0;
+  }
+
+  async remove(value: Input, options?: ChangeOptions): Promise<number> {
+    return integerIn(await this.#key.write('LREM', ['0', this.#codec.encode(value)], options));
+  }
+
+  clear(options?: ChangeOptions): Promise<void> {
+    return this.#key.clear('LLEN', options);
+  }
+
+  async *values(options?: PageOptions): AsyncGenerator<Value> {
+    const pageSize = checkPageSize(options?.pageSize);
+    for (let start = 0; ; start += pageSize) {
+      const page = itemsIn(await this.#key.readBulk('LRANGE', sliceWords(start, start + pageSize), options));
+      for (const reply of page) yield await this.#codec.decode(reply);
+      if (page.length < pageSize) return;
+    }
+  }
+
+  [Symbol.asyncIterator](): AsyncIterator<Value> {
+    return this.values();
+  }
+
+  bytes(): ListHandle<Buffer, Bytes> {
+    return new BucketList(this.#key, BYTES);
+  }
+
+  json<Written, Read = Written>(schema?: StandardSchema<Written, Read>): ListHandle<Read, Written> {
+    return new BucketList(this.#key, new JsonCodec(this.#key.bytes, schema));
+  }
+}

@@ -1,0 +1,67 @@
+/** A set of a bucket. Its methods are described in `types.ts`. */
+import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { BYTES, type PlainCodec } from './codecs.js';
+import type { CollectionKey } from './collection-key.js';
+import { integerIn, itemsIn } from './command.js';
+import type { PageOptions, SetHandle } from './types.js';
+import { arrayOf } from './words.js';
+
+export class BucketSet<Value> implements SetHandle<Value, Bytes> {
+  readonly #key: CollectionKey;
+  readonly #codec: PlainCodec<Value>;
+
+  constructor(key: CollectionKey, codec: PlainCodec<Value>) {
+    this.#key = key;
+    this.#codec = codec;
+  }
+
+  async size(options?: CallOptions): Promise<number> {
+    return integerIn(await this.#key.read('SCARD', [], options));
+  }
+
+  async has(member: Bytes, options?: CallOptions): Promise<boolean> {
+    return (await this.#key.read('SISMEMBER', [ownBytes(member)], options)) === 1;
+  }
+
+  async add(member: Bytes, options?: ChangeOptions): Promise<boolean> {
+    return (await this.addMany([member], options)) === 1;
+  }
+
+  async addMany(members: Iterable<Bytes>, options?: ChangeOptions): Promise<number> {
+    return await this.#key.writeMany('SADD', arrayOf(members).map(ownBytes), options);
+  }
+
+  async delete(member: Bytes, options?: ChangeOptions): Promise<boolean> {
+    return (await this.deleteMany([member], options)) === 1;
+  }
+
+  async deleteMany(members: Iterable<Bytes>, options?: ChangeOptions): Promise<number> {
+    return await this.#key.writeMany('SREM', arrayOf(members).map(ownBytes), options);
+  }
+
+  async pop(options?: ChangeOptions): Promise<Value | undefined> {
+    const reply = await this.#key.write('SPOP', [], options);
+    return reply === null ? undefined : this.#codec.decode(reply);
+  }
+
+  clear(options?: ChangeOptions): Promise<void> {
+    return this.#key.clear('SCARD', options);
+  }
+
+  async toArray(options?: CallOptions): Promise<Value[]> {
+    return itemsIn(await this.#key.read('SMEMBERS', [], options)).map((reply) => this.#codec.decode(reply));
+  }
+
+  async *values(options?: PageOptions): AsyncGenerator<Value> {
+    for await (const page of this.#key.scan('SSCAN', options))
+      for (const reply of page) yield this.#codec.decode(reply);
+  }
+
+  [Symbol.asyncIterator](): AsyncIterator<Value> {
+    return this.values();
+  }
+
+  bytes(): SetHandle<Buffer, Bytes> {
+    return new BucketSet(this.#key, BYTES);
+  }
+}

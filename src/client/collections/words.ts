@@ -1,0 +1,62 @@
+/** The arguments of typed handles as words of commands. Each function throws WRONG_ARGUMENTS. */
+import { QuoinError } from '../../base/errors.js';
+import type { ChangeOptions } from '../inputs.js';
+import { KnownOptions } from '../known-options.js';
+import type { RangeOptions, ScoreRange } from './types.js';
+
+/** The options of all methods together: an application may hand the same object to several of them. */
+const OPTIONS = new KnownOptions<ChangeOptions & RangeOptions & ScoreRange>('a collection', {
+  signal: true,
+  token: true,
+  pageSize: true,
+  reverse: true,
+  limit: true,
+  min: true,
+  max: true,
+});
+
+/** Refuses a further value in the place of the options, as in `list.push('a', 'b')`, which would be dropped in silence. */
+export function checkOptions(options: unknown): void {
+  if (options === undefined || options === null) return;
+  if (typeof options !== 'object' || Symbol.iterator in options)
+    throw new QuoinError(
+      'WRONG_ARGUMENTS',
+      'the last argument must be an object with options; methods whose name ends in Many take several elements',
+    );
+  OPTIONS.check(options);
+}
+
+/** The argument of a method for many elements. A text is iterable, too, but hardly meant as its letters. */
+export function arrayOf<Item>(items: Iterable<Item>): Item[] {
+  if (typeof items === 'object' && items !== null && Symbol.iterator in items && !ArrayBuffer.isView(items))
+    return [...items];
+  throw new QuoinError('WRONG_ARGUMENTS', 'several elements must be given as an array or another iterable');
+}
+
+/** The same for pairs. */
+export function pairsOf<Pair extends readonly [unknown, unknown]>(pairs: Iterable<Pair>): Pair[] {
+  const all = arrayOf(pairs);
+  if (all.every((pair) => Array.isArray(pair) && pair.length === 2)) return all;
+  throw new QuoinError('WRONG_ARGUMENTS', 'each element must be a pair: an array of two');
+}
+
+export function integerWord(name: string, value: number): string {
+  if (Number.isSafeInteger(value)) return String(value);
+  throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a whole number`);
+}
+
+export function floatWord(name: string, value: number): string {
+  if (typeof value === 'number' && !Number.isNaN(value)) return String(value).replace('Infinity', 'inf');
+  throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a number`);
+}
+
+/** The arguments of `Array.prototype.slice` as the first and the last index. */
+export function sliceWords(
+  start = 0,
+  end = Number.POSITIVE_INFINITY,
+): readonly [first: string, last: string] {
+  const first = integerWord('start', start);
+  if (end === Number.POSITIVE_INFINITY) return [first, '-1'];
+  // The index before 0 would be that of the last element.
+  return integerWord('end', end) === '0' ? ['1', '0'] : [first, String(end - 1)];
+}

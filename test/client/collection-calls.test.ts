@@ -1,0 +1,136 @@
+/** The commands of typed handles when answers are lost, rights are missing and others write meanwhile; and the same commands as other clients send them. */
+import fc from 'fast-check';
+import { afterEach, describe, expect, test } from 'vitest';
+import { waitFor } from '../../bench/support/wait.js';
+import { ErrorReply } from '../../src/store/reply.js';
+import { type OpenWay, openWay } from '../support/bucket-ways.js';
+import { MachineStore } from '../support/machine-store.js';
+import { RespClient, RespError } from '../support/resp-client.js';
+import { CLOSED_DEFAULT, userWith } from '../support/users.js';
+
+let open: OpenWay;
+afterEach(() => open.close());
+
+describe.each(['HTTP', 'the Redis protocol'] as const)('over %s', (way) => {
+  /** The nodes carry the call out, and its first answer says that the outcome is unknown, as after a failover. */
+  async function inDoubt<Result>(call: () => Promise<Result>): Promise<Result> {
+    for (const node of open.nodes) node.holding = true;
+    const outcome = call();
+    const { request } = await waitFor('a node has the call', 10_000, () =>
+      open.nodes.find(({ held }) => held.length > 0)?.held.pop(),
+    );
+    for (const node of open.nodes) node.holding = false;
+    request.completion.complete(ErrorReply.of('OUTCOME_UNKNOWN', 'the leader has failed'));
+    return await outcome;
+  }
+
+  test('a write that is sent again happens once, and gets its first answer', async () => {
+    open = await openWay(way, {}, new MachineStore());
+    const [list, sorted] = [open.bucket().list('list'), open.bucket().sortedSet('sorted')];
+    expect(await inDoubt(() => list.pushMany(['a', 'b']))).toBe(2);
+    expect(await inDoubt(() => list.shift())).toBe('a');
+    expect(await list.slice()).toEqual(['b']);
+    expect(await inDoubt(() => sorted.increment('a', 1.5))).toBe(1.5);
+    expect(await inDoubt(() => sorted.pop())).toEqual({ member: 'a', score: 1.5 });
+  });
+
+  test('each method needs the right to its command, its key and its bucket', async () => {
+    const store = new MachineStore();
+    store.create({ name: 'other', replication: 'raft', engine: 'memory', ttlMs: 0 });
+    store.users = [
+      CLOSED_DEFAULT,
+      userWith('ada', 'secret', 'bucket:default ~? ~own:* %R~shown:* +get +@list -ltrim'),
+    ];
+    open = await openWay(way, { username: 'ada', password: 'secret' }, store);
+    const bucket = open.bucket();
+    expect([await bucket.list('own:1').push('a'), await bucket.list('shown:1').slice()]).toEqual([1, []]);
+    for (const [call, lacking] of [
+      [() => bucket.list('own:1').trim(1), 'ltrim'],
+      [() => bucket.list('own:1').clear(), 'del'],
+      [() => bucket.hash('own:2').get('a'), 'hget'],
+      [() => bucket.list('shown:1').push('a'), 'shown:1'],
+      [() => bucket.list('shown:1').shift(), 'shown:1'],
+      [() => bucket.list('hidden').at(0), 'hidden'],
+      [() => open.bucket('other').list('own:1').at(0), 'other'],
+    ] as const)
+      await expect(call()).rejects.toMatchObject({
+        code: 'NOT_PERMITTED',
+        message: expect.stringContaining(lacking),
+      });
+  });
+});
+
+test('a loop over a sorted set sees once each member that stays, whatever comes and goes', async () => {
+  open = await openWay('an embedded node', {}, new MachineStore());
+  const sorted = open.bucket().sortedSet('key');
+  const member = fc.integer({ min: 10, max: 49 });
+  const changes = fc.array(fc.array(member, { maxLength: 6 }), { minLength: 20 });
+  const scoreOf = (name: number): number => [-Infinity, 0, 0, Infinity][name % 4]!;
+  await fc.assert(
+    fc.asyncProperty(
+      fc.uniqueArray(member, { minLength: 15 }),
+      changes,
+      fc.record({ pageSize: fc.integer({ min: 1, max: 5 }), reverse: fc.boolean() }),
+      fc.boolean(),
+      async (first, changed, options, removesSeen) => {
+        await sorted.clear();
+        await sorted.addMany(first.map((name) => [String(name), scoreOf(name)]));
+        const staying = new Set((await sorted.slice(0, Infinity, options)).map(({ member }) => member));
+        const seen: string[] = [];
+        for await (const { member } of sorted.entries(options)) {
+          for (const name of changed[seen.length] ?? []) {
+            staying.delete(String(name));
+            if (!(await sorted.delete(String(name)))) await sorted.add(String(name), scoreOf(name));
+          }
+          seen.push(member);
+          if (removesSeen) await sorted.delete(member);
+        }
+        expect(seen.filter((name) => staying.has(name))).toEqual([...staying]);
+        expect(new Set(seen).size).toBe(seen.length);
+      },
+    ),
+    { seed: 3, numRuns: 25 },
+  );
+});
+
+describe('other clients', () => {
+  const REFUSED = [
+    [['GET', 'key'], 'UNKNOWN_COMMAND'],
+    [['quoin.put', 'key', 'value', '0', 'any'], 'UNKNOWN_COMMAND'],
+    [['HSET', 'key'], 'WRONG_ARGUMENTS'],
+    [['HSET', 'key', 'a', '1', 'b'], 'WRONG_ARGUMENTS'],
+    [['LPUSH', 'hash', 'a'], 'WRONG_TYPE'],
+  ] as const;
+
+  test('post the words of a command as JSON', async () => {
+    open = await openWay('HTTP', {}, new MachineStore());
+    const post = async (words: unknown, query = ''): Promise<unknown> => {
+      const url = `http://${open.nodes[0]!.self().http}/v1/commands/default${query}`;
+      return await (await fetch(url, { method: 'POST', body: JSON.stringify(words) })).json();
+    };
+    expect(await post(['hset', 'hash', 'a', 1, 'b', { base64: '/w==' }])).toEqual({ reply: 2 });
+    expect(await post(['HMGET', 'hash', 'a', 'b', 'c'])).toEqual({ reply: ['1', { base64: '/w==' }, null] });
+    for (const [words, code] of REFUSED) expect(await post(words)).toMatchObject({ code });
+    for (const words of [[], {}, ['HGET', 'hash', null]])
+      expect(await post(words)).toMatchObject({ code: 'WRONG_ARGUMENTS' });
+    expect(await post(['HLEN', 'hash'], '?token=5')).toMatchObject({ code: 'WRONG_ARGUMENTS' });
+  });
+
+  test('send them behind QUOIN.CALL', async () => {
+    open = await openWay('the Redis protocol', {}, new MachineStore());
+    const client = await RespClient.open(Number(open.nodes[0]!.self().resp.split(':')[1]));
+    await client.call('CLIENT', 'ERRORS', 'CODES');
+    const call = (...words: (string | number)[]) => client.call('QUOIN.CALL', 'default', ...words);
+    const stamped = ['stamp', 'fedcba9876543210', 1, 1, 0, 'HINCRBY', 'hash', 'token', 5];
+    expect([await call(...stamped), await call(...stamped)]).toEqual([5, 5]);
+    const incomplete = [
+      [['TOKEN', 5], 'WRONG_ARGUMENTS'],
+      [['STAMP', 'HLEN', 'hash'], 'WRONG_ARGUMENTS'],
+    ] as const;
+    for (const [words, code] of [...REFUSED, ...incomplete]) {
+      const reply = await call(...words);
+      expect(reply instanceof RespError && reply.text).toContain(`[${code}]`);
+    }
+    client.close();
+  });
+});

@@ -1,0 +1,316 @@
+/** Typed handles, whichever way leads to the nodes. The nodes are fake, and share one real state machine. */
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { z } from 'zod';
+import { StoreRequest } from '../../src/api/resp/pending.js';
+import type { Bucket, ChangeOptions } from '../../src/client/bucket.js';
+import type { Request } from '../../src/replication/request.js';
+import { type OpenWay, openWay, WAYS } from '../support/bucket-ways.js';
+import { MachineStore } from '../support/machine-store.js';
+
+async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const found: T[] = [];
+  for await (const item of items) found.push(item);
+  return found;
+}
+
+const names = (count: number): string[] =>
+  Array.from({ length: count }, (_, index) => `m${String(index).padStart(3, '0')}`);
+
+const ANY_BYTES = Buffer.from([0, 255, 13, 10, 0xef, 0xbf, 0xbd]);
+
+/** A write, a read, a loop and `clear` of each type. */
+function usesOf(bucket: Bucket, key: string, options?: ChangeOptions) {
+  const [hash, list, set, sorted] = [
+    bucket.hash(key),
+    bucket.list(key),
+    bucket.setOf(key),
+    bucket.sortedSet(key),
+  ];
+  return {
+    writes: [
+      () => hash.set('a', '1', options),
+      () => list.push('a', options),
+      () => list.shift(options),
+      () => set.add('a', options),
+      () => sorted.add('a', 1, options),
+      ...[hash, list, set, sorted].map((handle) => () => handle.clear(options)),
+    ],
+    reads: [
+      () => hash.get('a', options),
+      () => list.at(0, options),
+      () => set.has('a', options),
+      () => sorted.score('a', options),
+      ...[hash.keys(options), list.values(options), set.values(options), sorted.entries(options)].map(
+        (items) => () => collect<unknown>(items),
+      ),
+    ],
+  };
+}
+
+describe.each(WAYS)('collections over %s', (way) => {
+  const store = new MachineStore();
+  let open: OpenWay;
+  let bucket: Bucket;
+  const requests = (): Request[] => open.nodes.flatMap((node) => node.requests);
+  const forgetRequests = (): void => {
+    for (const node of open.nodes) node.requests.length = 0;
+  };
+
+  beforeAll(async () => {
+    store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
+    store.createTogether('together');
+    open = await openWay(way, {}, store);
+    for (const node of open.nodes) node.recording = true;
+    bucket = open.bucket();
+  });
+  afterAll(() => open.close());
+  beforeEach(async () => {
+    await bucket.delete('key');
+    forgetRequests();
+  });
+
+  test('a hash keeps fields as a Map does', async () => {
+    const hash = bucket.hash('key');
+    expect([await hash.size(), await hash.get('name'), await hash.toObject()]).toEqual([0, undefined, {}]);
+    expect([await hash.set('name', 'Ada'), await hash.set('name', 'Adä')]).toEqual([true, false]);
+    expect([await hash.setIfAbsent('name', 'x'), await hash.setIfAbsent('', '')]).toEqual([false, true]);
+    expect([await hash.setMany({ a: '1', name: 'Adä' }), await hash.setMany(new Map([['b', '2']]))]).toEqual([
+      1, 1,
+    ]);
+    expect([await hash.increment('a'), await hash.increment('new', -5)]).toEqual([2, -5]);
+    expect(await hash.getMany(['name', 'none', ''])).toEqual(['Adä', undefined, '']);
+    expect([await hash.has('a'), await hash.delete('a'), await hash.delete('a')]).toEqual([
+      true,
+      true,
+      false,
+    ]);
+    expect([await hash.has('a'), await hash.deleteMany(['', 'new', 'none'])]).toEqual([false, 2]);
+    expect([await hash.size(), await hash.toObject()]).toEqual([2, { name: 'Adä', b: '2' }]);
+    await hash.clear();
+    expect(await bucket.has('key')).toBe(false);
+  });
+
+  test('a field named __proto__ is a field like any other', async () => {
+    await bucket.hash('key').json().set('__proto__', { admin: true });
+    const fields = await bucket.hash('key').json().toObject();
+    expect([Object.keys(fields), fields.admin]).toEqual([['__proto__'], undefined]);
+  });
+
+  test('fields expire one by one, and a collection as a whole', async () => {
+    const hash = bucket.hash('key');
+    await hash.setMany({ brief: '1', kept: '2' });
+    const touched = [hash.touch('brief', 1000), hash.touch('kept', 1000), hash.touch('none', 1000)];
+    expect(await Promise.all(touched)).toEqual([true, true, false]);
+    expect([await hash.touch('kept', 0), await hash.touch('kept', 0)]).toEqual([true, true]);
+    store.machine.nowMs += 2000;
+    expect([await hash.toObject(), await bucket.touch('key', 1000)]).toEqual([{ kept: '2' }, true]);
+    store.machine.nowMs += 2000;
+    expect(await hash.size()).toBe(0);
+  });
+
+  test('a list keeps values as an Array does', async () => {
+    const list = bucket.list('key');
+    expect([await list.pop(), await list.shift(), await list.at(0)]).toEqual([
+      undefined,
+      undefined,
+      undefined,
+    ]);
+    expect([await list.push('d'), await list.pushMany(['e', 'd', 'f'])]).toEqual([1, 4]);
+    expect([await list.unshift('c'), await list.unshiftMany(['a', 'b'])]).toEqual([5, 7]);
+    expect([await list.pushMany([]), await list.length(), await list.at(-1)]).toEqual([7, 7, 'f']);
+    expect([await list.indexOf('d'), await list.indexOf('x')]).toEqual([3, -1]);
+    expect([await list.includes('a'), await list.includes('x')]).toEqual([true, false]);
+    await list.set(1, 'B');
+    await expect(list.set(7, 'x')).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+    expect([await list.remove('d'), await list.shift(), await list.pop()]).toEqual([2, 'a', 'f']);
+    await list.trim(1);
+    expect(await list.slice()).toEqual(['c', 'e']);
+  });
+
+  test('slices are those of an Array', async () => {
+    const values = ['a', 'b', 'c'];
+    await bucket.list('key').pushMany(values);
+    const sorted = bucket.sortedSet('slices');
+    await sorted.addMany(values.map((value, index) => [value, index]));
+    const indexes = [undefined, -4, -3, -1, 0, 2, 4];
+    for (const start of indexes)
+      await Promise.all(
+        indexes.map(async (end) => {
+          const reversed = (await sorted.slice(start, end, { reverse: true })).map(({ member }) => member);
+          expect([await bucket.list('key').slice(start, end), reversed], `${start}, ${end}`).toEqual([
+            values.slice(start, end),
+            values.toReversed().slice(start, end),
+          ]);
+        }),
+      );
+  });
+
+  test('a set keeps members as a Set does', async () => {
+    const set = bucket.setOf('key');
+    expect([await set.add('a'), await set.add('a'), await set.addMany(new Set('abcd'))]).toEqual([
+      true,
+      false,
+      3,
+    ]);
+    expect([await set.has('a'), await set.delete('a'), await set.delete('a')]).toEqual([true, true, false]);
+    expect([await set.has('a'), await set.deleteMany(['b', 'x']), await set.size()]).toEqual([false, 1, 2]);
+    expect((await set.toArray()).sort()).toEqual(['c', 'd']);
+    expect([await set.pop(), await set.pop(), await set.pop()].sort()).toEqual(['c', 'd', undefined]);
+  });
+
+  test('a sorted set keeps members by their scores', async () => {
+    const sorted = bucket.sortedSet('key');
+    expect([await sorted.add('b', 5), await sorted.add('b', 0.1)]).toEqual([true, false]);
+    const more = { low: -Infinity, high: Infinity, c: 1e21, d: 7 };
+    expect(await sorted.addMany(Object.entries(more))).toBe(4);
+    expect([await sorted.increment('b', 0.2), await sorted.increment('e')]).toEqual([0.1 + 0.2, 1]);
+    expect([await sorted.score('c'), await sorted.score('x')]).toEqual([1e21, undefined]);
+    expect([await sorted.has('c'), await sorted.has('x'), await sorted.size()]).toEqual([true, false, 6]);
+    const ranks = [sorted.rank('b'), sorted.rank('b', { reverse: true }), sorted.rank('x')];
+    expect(await Promise.all(ranks)).toEqual([1, 4, undefined]);
+    expect([await sorted.count({ min: 1, max: 7 }), await sorted.count()]).toEqual([2, 6]);
+    expect([await sorted.shift(), await sorted.pop()]).toEqual([
+      { member: 'low', score: -Infinity },
+      { member: 'high', score: Infinity },
+    ]);
+    expect([await sorted.deleteRange({ max: 1 }), await sorted.delete('d')]).toEqual([2, true]);
+    expect([await sorted.deleteMany(['c', 'd']), await sorted.shift()]).toEqual([1, undefined]);
+  });
+
+  test('loops read page by page, and stop asking when they are left', async () => {
+    const all = names(25);
+    const [hash, list, set] = [bucket.hash('hash'), bucket.list('list'), bucket.setOf('set')];
+    const sorted = bucket.sortedSet('sorted');
+    await hash.setMany(all.map((name) => [name, `${name}!`]));
+    await Promise.all([list.pushMany(all), set.addMany(all)]);
+    await sorted.addMany(all.map((name, index) => [name, Math.floor(index / 10)]));
+    const paged = { pageSize: 5 };
+    expect((await collect(hash)).sort()).toEqual(all.map((name) => [name, `${name}!`]));
+    expect((await collect(hash.keys(paged))).sort()).toEqual(all);
+    expect((await collect(hash.values(paged))).sort()).toEqual(all.map((name) => `${name}!`));
+    expect([await collect(list), await collect(list.values(paged))]).toEqual([all, all]);
+    expect([(await collect(set)).sort(), (await collect(set.values(paged))).sort()]).toEqual([all, all]);
+    expect(await collect(sorted)).toEqual(await sorted.slice());
+    const backwards = await collect(sorted.entries({ ...paged, max: 1, reverse: true, limit: 12 }));
+    expect(backwards.map(({ member }) => member)).toEqual(all.slice(8, 20).reverse());
+    for (const loop of [hash.entries(paged), list.values(paged), set.values(paged), sorted.entries(paged)]) {
+      forgetRequests();
+      for await (const _ of loop) break;
+      expect(requests()).toHaveLength(1);
+    }
+  });
+
+  test.each([0, 7, 100_000])('values of %i bytes of any kind arrive as they were', async (size) => {
+    const value = Buffer.alloc(size, ANY_BYTES);
+    const given = Buffer.from(value);
+    const list = bucket.list(ANY_BYTES).bytes();
+    const pushing = list.push(given);
+    given.fill('x');
+    await pushing;
+    const found = [...(await collect(list)), await list.shift()];
+    expect(found.map((bytes) => bytes?.equals(value))).toEqual([true, true]);
+  });
+
+  test('members and the values of fields may be any bytes, too', async () => {
+    await bucket.hash('key').bytes().set(ANY_BYTES, ANY_BYTES);
+    await bucket.setOf('bytes').bytes().add(ANY_BYTES);
+    await bucket.sortedSet('scored').bytes().add(ANY_BYTES, 1);
+    expect(await bucket.hash('key').bytes().get(ANY_BYTES)).toEqual(ANY_BYTES);
+    expect(await collect(bucket.setOf('bytes').bytes())).toEqual([ANY_BYTES]);
+    expect(await collect(bucket.sortedSet('scored').bytes())).toEqual([{ member: ANY_BYTES, score: 1 }]);
+  });
+
+  test('JSON values are checked when they are written and when they are read', async () => {
+    const jobs = bucket.list('key').json(z.object({ at: z.string().transform((text) => new Date(text)) }));
+    await jobs.push({ at: '2027-01-06' });
+    const refused = jobs.pushMany([{ at: '2027-01-07' }, { at: 5 as never }, undefined as never]);
+    await expect(refused).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+    expect(await jobs.slice()).toEqual([{ at: new Date('2027-01-06') }]);
+    await bucket.list('key').json().pushMany([null, 0]);
+    expect(await bucket.list('key').json().slice(1)).toEqual([null, 0]);
+    await expect(jobs.at(1)).rejects.toMatchObject({ code: 'WRONG_TYPE' });
+  });
+
+  test('a key of another type is refused, and stays', async () => {
+    await bucket.set('key', 'text');
+    for (const use of Object.values(usesOf(bucket, 'key')).flat())
+      await expect(use()).rejects.toMatchObject({ code: 'WRONG_TYPE', definite: true });
+    expect(await bucket.getText('key')).toBe('text');
+  });
+
+  test.each([
+    ['eventual', 'NOT_SUPPORTED', "bucket 'eventual' with quorum replication holds strings alone"],
+    ['nowhere', 'UNKNOWN_BUCKET', "no bucket 'nowhere'"],
+  ])('the bucket %s is refused with %s', async (name, code, text) => {
+    for (const use of Object.values(usesOf(open.bucket(name), 'key')).flat())
+      await expect(use()).rejects.toMatchObject({ code, message: expect.stringContaining(text) });
+  });
+
+  test('writes under a token happen only while its lock is held', async () => {
+    const together = open.bucket('together');
+    const token = await together.lock('lock', async ({ token }) => {
+      expect(await together.list('held').pushMany(['a', 'b'], { token })).toBe(2);
+      expect(await together.list('held').slice(0, 1, { token } as ChangeOptions)).toEqual(['a']);
+      await together.sortedSet('scores').add('a', 1.5, { token });
+      expect(await together.sortedSet('scores').shift({ token })).toEqual({ member: 'a', score: 1.5 });
+      await expect(together.hash('held').set('a', '1', { token })).rejects.toMatchObject({
+        code: 'WRONG_TYPE',
+      });
+      return token;
+    });
+    for (const write of usesOf(together, 'key', { token }).writes)
+      await expect(write()).rejects.toMatchObject({ code: 'LOCK_LOST' });
+    expect(await together.has('key')).toBe(false);
+    await expect(bucket.list('key').push('a', { token })).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+  });
+
+  test('an aborted signal ends a call before anything is sent', async () => {
+    const reason = new Error('enough');
+    for (const use of Object.values(usesOf(bucket, 'key', { signal: AbortSignal.abort(reason) })).flat())
+      await expect(use()).rejects.toBe(reason);
+    expect(requests()).toEqual([]);
+  });
+
+  test('a near cache sees at once that a write has created the key', async () => {
+    const near = open.bucket('default', { nearCache: { maxStalenessMs: 60_000 } });
+    expect([await near.get('key'), await near.has('key')]).toEqual([undefined, false]);
+    await near.list('key').push('a');
+    expect([await near.has('key'), await near.list('key').slice()]).toEqual([true, ['a']]);
+  });
+
+  test('small calls are pipelined where that is possible', async () => {
+    await bucket.list('key').push('a');
+    await bucket.list('key').at(0);
+    const isPipelined = way === 'the Redis protocol' || way === 'a proxy';
+    expect(requests().map((request) => request instanceof StoreRequest)).toEqual([isPipelined, isPipelined]);
+  });
+
+  test('names that are too long are refused', async () => {
+    const long = 'k'.repeat(65_537);
+    for (const call of [() => bucket.list(long).push('a'), () => bucket.setOf('key').add(long)])
+      await expect(call()).rejects.toMatchObject({ code: 'KEY_TOO_LARGE' });
+  });
+
+  test('wrong arguments are refused before anything is sent', async () => {
+    const [hash, list, sorted] = [bucket.hash('key'), bucket.list('key'), bucket.sortedSet('key')];
+    for (const call of [
+      () => list.push('a', 'b' as never),
+      () => list.push(5 as never),
+      () => list.pushMany('abc'),
+      () => list.at(0.5),
+      () => list.slice(0, Number.NaN),
+      () => list.push('a', { token: 0 }),
+      () => hash.setMany(['ab'] as never),
+      () => hash.setMany(null as never),
+      () => hash.increment('a', 0.5),
+      () => hash.touch('a', -1),
+      () => sorted.add('a', Number.NaN),
+      () => sorted.add('a', '1' as never),
+      () => sorted.deleteRange({}),
+      () => collect(sorted.entries({ limit: 0 })),
+      () => collect(hash.keys({ pageSize: 0 })),
+    ])
+      await expect(call(), String(call)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+    expect(requests()).toEqual([]);
+  });
+});
