@@ -83,6 +83,7 @@ export interface CommandRight {
   readonly readsAllKeys: boolean;
   readonly isAudited: boolean;
   readonly keyAccess: CommandDefinition['keyAccess'];
+  readonly readsAnyKey: CommandDefinition['readsAnyKey'];
   /** Undefined: it is not about channels. */
   readonly channels: ChannelArguments | undefined;
 }
@@ -111,6 +112,8 @@ const TABLE: readonly (readonly [categories: string, commands: string])[] = [
   ['fast admin dangerous', 'role'],
   ['slow dangerous', 'info'],
   ['slow scripting', 'eval evalsha eval_ro evalsha_ro script(exists flush help kill load)'],
+  ['slow scripting', 'function(list)'],
+  ['write slow scripting', 'function(flush)'],
   ['read slow', 'memory(usage)'],
   [
     'slow',
@@ -155,8 +158,10 @@ function categoriesOf({
   isWrite,
 }: CommandDefinition): readonly string[] {
   const own = CATEGORY_OF_GROUP[category] ?? category;
+  // A generic command that names the types on which it works, as SORT does, is not one of the key space.
+  const isOfTypes = category === 'generic' && rightsCategories.includes('list');
   return [
-    ...(isCategory(own) ? [own] : []),
+    ...(isCategory(own) && !isOfTypes ? [own] : []),
     ...rightsCategories,
     isWrite ? 'write' : 'read',
     flags.includes('fast') ? 'fast' : 'slow',
@@ -169,7 +174,11 @@ const BY_NAME = new Map<string, CommandRight>();
 function add(
   name: string,
   categories: readonly string[],
-  { isFlush = false, keyAccess }: Partial<Pick<CommandRight, 'isFlush' | 'keyAccess'>> = {},
+  {
+    isFlush = false,
+    keyAccess,
+    readsAnyKey,
+  }: Partial<Pick<CommandRight, 'isFlush' | 'keyAccess' | 'readsAnyKey'>> = {},
 ): void {
   if (!BY_NAME.has(name))
     BY_NAME.set(name, {
@@ -182,14 +191,15 @@ function add(
       readsAllKeys: name === READS_ALL_KEYS,
       isAudited: isFlush || AUDITED.test(name),
       keyAccess,
+      readsAnyKey,
       channels: Object.hasOwn(CHANNELS, name) ? CHANNELS[name] : undefined,
     });
 }
 
 for (const definition of ALL_COMMANDS) {
-  const { name, subcommands = [], inEventualBuckets, keyAccess, internal } = definition;
+  const { name, subcommands = [], inEventualBuckets, keyAccess, readsAnyKey, internal } = definition;
   if (internal === true) continue;
-  const traits = { isFlush: inEventualBuckets === 'flush', keyAccess };
+  const traits = { isFlush: inEventualBuckets === 'flush', keyAccess, readsAnyKey };
   add(name, subcommands.length === 0 ? categoriesOf(definition) : ['slow'], traits);
   for (const subcommand of subcommands) add(`${name}|${subcommand}`, categoriesOf(definition), traits);
 }

@@ -29,6 +29,8 @@ export interface Denial {
   readonly object: string;
   /** The request needs all buckets, or all keys. */
   readonly isForAll?: boolean;
+  /** Redis's error for this case, where the command has one of its own. */
+  readonly message?: string;
 }
 
 /** The parts of a request that decide whether it is allowed. */
@@ -189,7 +191,9 @@ class PermissionSet {
       const key = args[keyIndex(shape, n)]!;
       if (!this.hasKey(key, useOfKey(right, args, n))) return { reason: 'key', object: key.toString('utf8') };
     }
-    return undefined;
+    const message = right.readsAnyKey?.(args);
+    if (message === undefined || coverAll(this.#keys, READS)) return undefined;
+    return { reason: 'key', object: '*', isForAll: true, message };
   }
 }
 

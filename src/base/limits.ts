@@ -130,7 +130,7 @@ export const LIMITS = {
   maxRememberedBytesPerGroup: 64 * MIB,
   /** A remembered reply larger than this is kept as 'was applied' only. */
   maxRememberedReplyBytes: 4 * KIB,
-  /** Values that one BITOP combines, together: two of the greatest size. */
+  /** Values that one BITOP combines, the patterns of one SORT read, or the entries of a restored stream have, together: two of the greatest size. */
   maxCombinedBytes: 256 * MIB,
   /** Elements of a collection that one COPY copies: it takes about a second, on every replica. */
   maxCopiedElements: 65_536,

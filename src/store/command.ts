@@ -10,6 +10,7 @@ import type { KeyPlaces } from '../base/key-places.js';
 import type { KeyRange } from '../base/key-range.js';
 import type { EngineRecord } from '../engine/types.js';
 import type { Elements } from './collections/collection.js';
+import type { EncodingLimits } from './collections/encoding-limits.js';
 import type { KeyShape } from './command-keys.js';
 import type { ErrorReply, Reply } from './reply.js';
 import type { Scripts } from './scripts/scripts.js';
@@ -193,6 +194,8 @@ export interface CommandDefinition {
    * Access to each key; the last one applies to all further keys. Default: `write` for commands that write, `read` for others.
    */
   readonly keyAccess?: readonly KeyAccess[] | ((args: readonly Buffer[]) => readonly KeyAccess[]);
+  /** When the arguments make it read keys that they do not name (SORT ... BY): the error for a user who may not read all keys. */
+  readonly readsAnyKey?: (args: readonly Buffer[]) => string | undefined;
   /**
    * The syntax after the name, in the notation of `src/api/resp/command-syntax.ts`; `redis-cli` shows it. Absent: the command is
    * internal or has subcommands.
@@ -223,6 +226,8 @@ export interface CommandDefinition {
   readonly resume?: (args: readonly Buffer[], cursor: Buffer, found: number) => readonly Buffer[];
   /** Refuses invalid arguments before they reach the log. Called when a request arrives, with the words after the name. */
   readonly validate?: (args: readonly Buffer[]) => ErrorReply | undefined;
+  /** The arguments for `execute` at a node where CONFIG SET has changed these limits. They have passed `validate`. */
+  readonly withLimits?: (args: readonly Buffer[], limits: EncodingLimits) => readonly Buffer[];
   /** Refuses an unknown subcommand, or one with a wrong number of words: MULTI does not queue these, as in Redis. */
   readonly checkSubcommand?: (args: readonly Buffer[]) => ErrorReply | undefined;
   /** The answer to words that pass `validate` and have no key (`OBJECT HELP`); without it these are refused. */

@@ -23,6 +23,7 @@ import { expireat } from './commands/expireat.js';
 import { expiretime } from './commands/expiretime.js';
 import { flushall } from './commands/flushall.js';
 import { flushdb } from './commands/flushdb.js';
+import { GEO_COMMANDS } from './commands/geo/index.js';
 import { get } from './commands/get.js';
 import { getbit } from './commands/getbit.js';
 import { getdel } from './commands/getdel.js';
@@ -82,7 +83,9 @@ import { setbit } from './commands/setbit.js';
 import { setex } from './commands/setex.js';
 import { setnx } from './commands/setnx.js';
 import { setrange } from './commands/setrange.js';
+import { sort, sortRo } from './commands/sort.js';
 import { SORTED_SET_COMMANDS } from './commands/sorted-set/index.js';
+import { STREAM_COMMANDS } from './commands/stream/index.js';
 import { strlen } from './commands/strlen.js';
 import { substr } from './commands/substr.js';
 import { touch } from './commands/touch.js';
@@ -176,6 +179,10 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   ...SET_COMMANDS,
   ...LIST_COMMANDS,
   ...SORTED_SET_COMMANDS,
+  ...STREAM_COMMANDS,
+  sort,
+  sortRo,
+  ...GEO_COMMANDS,
 ];
 
 const byName = new Map<string, CommandDefinition>();

@@ -7,6 +7,7 @@
  *   3 OK              7 false              11 set, members     15 array, members
  *                                                             16 again, varint
  *                                                             17 pairs
+ *                                                             18 nested map, pairs
  *
  * `again` repeats an earlier string: its number among the strings of `LONG_STRING_BYTES` or more, from 0.
  *
@@ -20,6 +21,7 @@ import {
   ErrorReply,
   isArrayReply,
   MapReply,
+  NestedMapReply,
   NULL_ARRAY,
   NullArray,
   OK,
@@ -50,6 +52,7 @@ const TAG = {
   array: 15,
   again: 16,
   pairs: 17,
+  nestedMap: 18,
 } as const;
 
 /** Replies nested more deeply than any command's are refused, so that no input can exhaust the stack. */
@@ -81,7 +84,8 @@ export function writeReply(writer: ByteWriter, reply: Reply, parts?: ReplyParts)
     writer.u8(TAG.error);
     writer.string(reply.code);
     writer.string(reply.text);
-  } else if (reply instanceof MapReply) writePairs(writer, TAG.map, reply.entries, parts);
+  } else if (reply instanceof NestedMapReply) writePairs(writer, TAG.nestedMap, reply.entries, parts);
+  else if (reply instanceof MapReply) writePairs(writer, TAG.map, reply.entries, parts);
   else if (reply instanceof PairsReply) writePairs(writer, TAG.pairs, reply.pairs, parts);
   else if (reply instanceof SetReply) writeMembers(writer, TAG.set, reply.members, parts);
   else if (reply instanceof DoubleReply) {
@@ -194,6 +198,8 @@ export function readReply(reader: ByteReader, depth = 0, long: Buffer[] = []): R
     }
     case TAG.map:
       return new MapReply(readPairs(reader, depth, long));
+    case TAG.nestedMap:
+      return new NestedMapReply(readPairs(reader, depth, long));
     case TAG.pairs:
       return new PairsReply(readPairs(reader, depth, long));
     case TAG.set:

@@ -38,6 +38,9 @@ export class MapReply {
   }
 }
 
+/** A map that is an array of pairs in RESP2: the streams of XREAD. */
+export class NestedMapReply extends MapReply {}
+
 /** Pairs in their order, such as members with their scores; a flat array in RESP2. */
 export class PairsReply {
   readonly pairs: readonly (readonly [Reply, Reply])[];

@@ -3,11 +3,11 @@ import { describe, expect, test } from 'vitest';
 import { elementsIdOf } from '../../src/base/key-places.js';
 import { SLOT_COUNT, slotOf, TOKEN_END } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { BatchBuilder } from '../../src/store/batch.js';
 import { storedHead } from '../../src/store/collections/stored-value.js';
 import { SLOT_MISSING } from '../../src/store/state-machine.js';
 import { encodeTransaction } from '../../src/store/transaction.js';
 import { ScriptWorld, shown } from '../script/script-world.js';
+import { elementCount, removeLeftOvers } from '../support/elements.js';
 import {
   bucketOf,
   bytes,
@@ -20,25 +20,6 @@ import {
 
 const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong kind of value';
 const MANY = Array.from({ length: 2500 }, (_, number) => `member ${number}`);
-
-/** Also of those that nobody can see any more. */
-function elementCount({ engines }: TestMachine, bucketId = 0): number {
-  return engines.engines.get(elementsIdOf(bucketId))?.keyCount() ?? 0;
-}
-
-/** What a leader does from time to time. Returns how many entries it took. */
-function removeLeftOvers(store: TestMachine): number {
-  for (let entries = 0; ; entries++) {
-    const builder = new BatchBuilder();
-    let found = 0;
-    store.machine.findExpired(0, 1_000_000, store.nowMs, (bucketId, key, version) => {
-      found++;
-      builder.addControl(bucketId, command('quoin.expire'), [key, bytes(version)]);
-    });
-    if (found === 0) return entries;
-    store.apply(builder.take(store.nowMs));
-  }
-}
 
 function inTransaction(store: TestMachine, ...commands: (readonly [string, ...Word[]])[]): unknown {
   const queued = commands.map(([name, ...words]) => ({

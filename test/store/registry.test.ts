@@ -22,7 +22,11 @@ const IDS = `1 get, 2 set, 3 del, 4 incr, 5 setnx, 6 setex, 7 psetex, 8 getset, 
 320 zadd, 321 zincrby, 322 zrem, 323 zcard, 324 zscore, 325 zmscore, 326 zrank, 327 zrevrank, 328 zcount, 329 zlexcount,
 330 zrange, 331 zrangestore, 332 zrevrange, 333 zrangebyscore, 334 zrevrangebyscore, 335 zrangebylex, 336 zrevrangebylex,
 337 zremrangebyrank, 338 zremrangebyscore, 339 zremrangebylex, 340 zpopmin, 341 zpopmax, 342 zmpop, 343 zrandmember,
-344 zscan, 345 zunion, 346 zunionstore, 347 zinter, 348 zinterstore, 349 zdiff, 350 zdiffstore, 351 zintercard`;
+344 zscan, 345 zunion, 346 zunionstore, 347 zinter, 348 zinterstore, 349 zdiff, 350 zdiffstore, 351 zintercard,
+380 xadd, 381 xtrim, 382 xlen, 383 xrange, 384 xrevrange, 385 xdel, 386 xread, 387 xreadgroup, 388 xgroup, 389 xack,
+390 xpending, 391 xclaim, 392 xautoclaim, 393 xinfo, 394 xsetid, 420 sort, 421 sort_ro,
+450 geoadd, 451 geopos, 452 geohash, 453 geodist, 454 geosearch, 455 geosearchstore, 456 georadius, 457 georadius_ro,
+458 georadiusbymember, 459 georadiusbymember_ro`;
 
 describe('the command registry', () => {
   test('keeps the ids that stand in logs', () => {

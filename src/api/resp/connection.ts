@@ -249,7 +249,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       if (definition.isWrite) session.tracking?.forget(undefined);
       return;
     }
-    this.submit(entry, definition, args, undefined);
+    this.submit(entry, definition, this.#server.settings.argumentsFor(definition, args), undefined);
   }
 
   submit(

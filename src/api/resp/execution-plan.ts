@@ -56,7 +56,10 @@ export class ExecutionPlan implements ReplyTransform {
       const refusal = refusalOfQueued(client, command, server.access) ?? definition?.validate?.(args);
       if (refusal !== undefined) return refusal;
       const own = entry instanceof ConnectionCommandEntry ? entry.command : undefined;
-      const call = definition === undefined ? own?.toStore?.(client, args, sharedKey) : { definition, args };
+      const call =
+        definition === undefined
+          ? own?.toStore?.(client, args, sharedKey)
+          : { definition, args: server.settings.argumentsFor(definition, args) };
       if (call === undefined) return command;
       if (call instanceof ErrorReply) return call;
       this.nested.push(call);

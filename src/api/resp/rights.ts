@@ -69,7 +69,10 @@ export function refusalOfRights(
   });
   // Redis's clients get the same text as from Redis.
   const textOf = client.showsErrorCodes ? refusalText : denialText;
-  const refusal = ErrorReply.of('NOT_PERMITTED', textOf(account.name, denial));
+  const refusal =
+    denial.message === undefined || client.showsErrorCodes
+      ? ErrorReply.of('NOT_PERMITTED', textOf(account.name, denial))
+      : new ErrorReply('NOT_PERMITTED', `ERR ${denial.message}`);
   noteChange(client, entry, args, refusal, access);
   return refusal;
 }

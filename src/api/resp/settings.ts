@@ -9,6 +9,8 @@ import { LIMITS } from '../../base/limits.js';
 import type { SyncMode } from '../../log/types.js';
 import { EventChoice } from '../../server/channels/key-events.js';
 import type { NodeServer } from '../../server/types.js';
+import { DEFAULT_LIMITS, type EncodingLimits } from '../../store/collections/encoding-limits.js';
+import type { CommandDefinition } from '../../store/command.js';
 import { ErrorReply, OK, type Reply } from '../../store/reply.js';
 import { FIRST_RANDOM_ID } from '../../store/types.js';
 import type { LatencyMonitor } from './latency.js';
@@ -56,6 +58,19 @@ function constant(value: string): Setting {
   };
 }
 
+/** A setting of Redis for the layout of its memory, of which clients see nothing. It keeps the value that it is given. */
+function withoutEffect(value: string, form: RegExp, accepted: string): Setting {
+  let present = value;
+  return {
+    get: () => present,
+    set: (given) => {
+      if (form.test(given)) present = given;
+      return form.test(given);
+    },
+    accepted,
+  };
+}
+
 /** Redis's words for when a log is synced. */
 const APPEND_FSYNC = { always: 'always', interval: 'everysec', never: 'no' } as const;
 
@@ -66,6 +81,7 @@ export class Settings {
   idleTimeoutSeconds: number;
   /** The shortest duration that the slow log or the latency monitor records. */
   leastSlowMs = 10;
+  #encodingLimits: EncodingLimits = DEFAULT_LIMITS;
   readonly #settings = new Map<string, Setting>();
   /** Set while other nodes are told of a change. */
   #telling: Promise<void> | undefined;
@@ -89,7 +105,25 @@ export class Settings {
       },
       accepted: `a whole number of at least ${least}`,
     });
+    const limit = (name: keyof EncodingLimits): Setting =>
+      number(
+        () => this.#encodingLimits[name],
+        (value) => {
+          this.#encodingLimits = { ...this.#encodingLimits, [name]: value };
+        },
+        0,
+      );
     const all: Record<string, Setting> = {
+      'hash-max-listpack-entries': limit('hashFields'),
+      'hash-max-listpack-value': limit('hashBytes'),
+      'set-max-intset-entries': limit('setIntegers'),
+      'zset-max-listpack-entries': limit('sortedSetMembers'),
+      'zset-max-listpack-value': limit('sortedSetBytes'),
+      'stream-node-max-entries': limit('streamBlockEntries'),
+      'stream-node-max-bytes': constant('4096'),
+      'list-max-listpack-size': withoutEffect('-2', /^-?\d{1,10}$/, 'a whole number'),
+      'list-compress-depth': withoutEffect('0', /^\d{1,10}$/, 'a whole number of at least 0'),
+      'sanitize-dump-payload': withoutEffect('yes', /^(yes|no|clients)$/, "'yes', 'no' or 'clients'"),
       'cluster-redirects': {
         get: () => (this.clusterRedirects ? 'yes' : 'no'),
         set: (value) => {
@@ -169,7 +203,17 @@ export class Settings {
       requirepass: fixed(''),
       'tls-port': fixed('0'),
     };
-    for (const [name, setting] of Object.entries(all)) this.#settings.set(name, setting);
+    for (const [name, setting] of Object.entries(all)) {
+      this.#settings.set(name, setting);
+      // Redis 7 accepts the names of Redis 6 too.
+      if (name.includes('listpack')) this.#settings.set(name.replace('listpack', 'ziplist'), setting);
+    }
+  }
+
+  /** The arguments with which the store gets a command. */
+  argumentsFor({ withLimits }: CommandDefinition, args: readonly Buffer[]): readonly Buffer[] {
+    const limits = this.#encodingLimits;
+    return withLimits === undefined || limits === DEFAULT_LIMITS ? args : withLimits(args, limits);
   }
 
   /** Names and values of the settings that match. */

@@ -13,6 +13,7 @@ import {
   ErrorReply,
   isArrayReply,
   MapReply,
+  NestedMapReply,
   NullArray,
   PairsReply,
   PushReply,
@@ -180,6 +181,8 @@ export class ReplyWriter {
       else this.#line(TYPE.integer, reply ? 1 : 0);
     } else if (reply instanceof NullArray) {
       this.#null(protocol, NULL_ARRAY_LINE);
+    } else if (reply instanceof NestedMapReply && protocol === 2) {
+      this.write(reply.entries, protocol);
     } else if (reply instanceof MapReply) {
       const size = reply.entries.length;
       if (protocol === 3) this.#line(TYPE.map, size);

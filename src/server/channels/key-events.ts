@@ -1,4 +1,5 @@
 /** Keyspace events: the names that Redis gives to changes of keys, and the classes by which `notify-keyspace-events` chooses them. */
+import { STREAM_EVENTS } from '../../store/commands/stream/events.js';
 import type { Change } from '../../store/feed/change-history.js';
 import { commandById } from '../../store/registry.js';
 
@@ -100,6 +101,13 @@ const BY_COMMAND: ReadonlyMap<string, KeyEvent> = new Map<string, KeyEvent>([
   ...['zremrangebylex', 'zrangestore', 'zunionstore', 'zinterstore', 'zdiffstore'].map(ownEvent('z')),
   ['zincrby', { name: 'zincr', class: 'z' }],
   ['zmpop', { name: 'zpopmin', class: 'z' }],
+  ['geoadd', { name: 'zadd', class: 'z' }],
+  ['geosearchstore', { name: 'geosearchstore', class: 'z' }],
+  ...['georadius', 'georadiusbymember'].map(
+    (command) => [command, { name: 'georadiusstore', class: 'z' }] as const,
+  ),
+  ['sort', { name: 'sortstore', class: 'l' }],
+  ...['xadd', 'xtrim', 'xdel', 'xsetid'].map(ownEvent('t')),
 ]);
 
 const TAKES_ELEMENTS = /^(hdel|srem|spop|[lr]pop|lmpop|lrem|ltrim|zrem.*|zpop.*|zmpop)$/;
@@ -108,6 +116,8 @@ const TAKES_ELEMENTS = /^(hdel|srem|spop|[lr]pop|lmpop|lrem|ltrim|zrem.*|zpop.*|
 export function eventsOf({ type, commandId, expiresAtMs }: Change): readonly KeyEvent[] {
   if (type === 'expire') return [EXPIRED];
   if (type === 'evict') return [EVICTED];
+  const ofStream = STREAM_EVENTS.get(commandId);
+  if (ofStream !== undefined) return ofStream.map((name) => ({ name, class: 't' }));
   const name = commandById(commandId)?.name ?? '';
   const event = BY_COMMAND.get(name);
   if (type === 'delete') {

@@ -7,7 +7,8 @@
  *   if (members.put(name, value)) set.count++          each change is made at once
  *   set.save()                                         last: writes the head, so that the key gets a new version
  *
- * Invariant: a command that has changed records saves the collection, also when it is empty: then its key is removed.
+ * Invariant: a command that has changed records saves the collection, also when it is empty: then its key is removed, unless it is a
+ * stream. The groups of a stream change without its head (`stream-group.ts`).
  */
 
 import { SPREAD } from '../../base/key-places.js';
@@ -28,6 +29,13 @@ export interface Elements {
   write(key: Buffer, value: Buffer, expiresAtMs: number): void;
   /** False: there was none. */
   erase(key: Buffer): boolean;
+  /**
+   * Removes the keys from `from` to before `to`, of which there are `count`. Many are removed later, in slices: the caller must not look at that
+   * range or write to it again.
+   */
+  discardRange(slot: number, from: Buffer, to: Buffer, count: number): void;
+  /** The ranges of a collection that `discardRange` has not emptied yet, in the order of their beginnings. */
+  discardedRanges(slot: number, id: CollectionId): { readonly from: Buffer; readonly to: Buffer }[];
   /** Has an element with this expiry expired? Elements are there until they are erased. */
   isExpiredAt(expiresAtMs: number): boolean;
   /** Number of keys before this one. */
@@ -133,7 +141,7 @@ export class Collection implements CollectionHead {
 
   /** To be called once, after all changes. */
   save(): void {
-    if (this.count === 0) this.#keyspace.remove(this.#key);
+    if (this.count === 0 && this.type !== 'stream') this.#keyspace.remove(this.#key);
     else this.#keyspace.putStored(this.#key, storedHead(this), this.expiresAtMs);
   }
 }
@@ -156,6 +164,11 @@ export class Section {
     return Buffer.concat([this.#prefix, name]);
   }
 
+  /** The records whose names begin with this, named without it. */
+  part(beginning: Buffer): Section {
+    return new Section(this.#elements, this.#slot, this.#keyOf(beginning));
+  }
+
   /** Also of an element that has expired. */
   get(name: Buffer): EngineRecord | undefined {
     return isTooLong(name) ? undefined : this.#elements.read(this.#keyOf(name));
@@ -174,6 +187,17 @@ export class Section {
   /** False: there was none. */
   remove(name: Buffer): boolean {
     return !isTooLong(name) && this.#elements.erase(this.#keyOf(name));
+  }
+
+  /** Removes the records from `from` to before `to`, or all, in a time that does not grow with their number. These names must not be used again. */
+  discard(from: Buffer = NOTHING, to?: Buffer): void {
+    const [start, end] = [this.#keyOf(from), to === undefined ? this.#range.to! : this.#keyOf(to)];
+    this.#elements.discardRange(
+      this.#slot,
+      start,
+      end,
+      this.#elements.rankOf(end) - this.#elements.rankOf(start),
+    );
   }
 
   /** Number of records. */

@@ -20,15 +20,14 @@ export function copyElements(keyspace: KeySpace, head: CollectionHead, newKey: B
   if (elements === undefined) throw NO_COLLECTIONS;
   const slot = (keyspace.places ?? SPREAD).slotOf(newKey);
   const prefix = collectionPrefix(slot, head.id);
-  const { from, to } = rangeOf({ prefix });
   const names: Buffer[] = [];
-  elements.walkKeys(
-    slot,
-    from,
-    to,
-    false,
-    (key) => names.push(key.subarray(prefix.length)) <= LIMITS.maxCopiedElements,
-  );
+  const note = (key: Buffer): boolean => names.push(key.subarray(prefix.length)) <= LIMITS.maxCopiedElements;
+  let from = prefix;
+  for (const discarded of elements.discardedRanges(slot, head.id)) {
+    if (from.compare(discarded.from) < 0) elements.walkKeys(slot, from, discarded.from, false, note);
+    if (from.compare(discarded.to) < 0) from = discarded.to;
+  }
+  elements.walkKeys(slot, from, rangeOf({ prefix }).to, false, note);
   if (names.length > LIMITS.maxCopiedElements) return TOO_MANY;
   const copy = { ...head, id: elements.newId() };
   const newPrefix = collectionPrefix(slot, copy.id);

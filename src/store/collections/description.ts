@@ -3,15 +3,11 @@ import { SPREAD } from '../../base/key-places.js';
 import { rangeOf } from '../../base/key-range.js';
 import { parseInteger } from '../arguments.js';
 import type { KeySpace } from '../command.js';
-import { collectionPrefix, NAME_AT } from './element-keys.js';
+import { NAME_AT, sectionPrefix } from './element-keys.js';
+import type { EncodingLimits } from './encoding-limits.js';
 import { memberIn } from './members.js';
 import type { CollectionHead } from './stored-value.js';
 
-/** Redis keeps collections up to these sizes in a compact form. */
-const MOST_COMPACT_FIELDS = 512;
-const MOST_COMPACT_MEMBERS = 128;
-const MOST_COMPACT_BYTES = 64;
-const MOST_INTEGERS = 512;
 /** Elements whose sizes stand for those of all. */
 const SAMPLES = 5;
 
@@ -20,11 +16,11 @@ interface Element {
   readonly value: Buffer;
 }
 
-/** The first elements, in the order of their keys. */
+/** The first records of section 1, which has the elements of every type. */
 function firstElements(keyspace: KeySpace, key: Buffer, { id }: CollectionHead, limit: number): Element[] {
   const elements = keyspace.openElements?.();
   const slot = (keyspace.places ?? SPREAD).slotOf(key);
-  const { from, to } = rangeOf({ prefix: collectionPrefix(slot, id) });
+  const { from, to } = rangeOf({ prefix: sectionPrefix(slot, id, 1) });
   const keys: Buffer[] = [];
   elements?.walkKeys(slot, from, to, false, (name) => keys.push(name) < limit);
   return keys.flatMap((name) => {
@@ -34,24 +30,32 @@ function firstElements(keyspace: KeySpace, key: Buffer, { id }: CollectionHead, 
 }
 
 /** The encoding that Redis 7.0 would choose. */
-export function encodingOfCollection(keyspace: KeySpace, key: Buffer, head: CollectionHead): string {
+export function encodingOfCollection(
+  keyspace: KeySpace,
+  key: Buffer,
+  head: CollectionHead,
+  limits: EncodingLimits,
+): string {
   const { type, count } = head;
   if (type === 'list') return 'quicklist';
   if (type === 'stream') return 'stream';
+  const elements = (): Element[] => firstElements(keyspace, key, head, count);
   if (type === 'set') {
-    const mayBeIntegers = count <= MOST_INTEGERS;
-    const members = mayBeIntegers ? firstElements(keyspace, key, head, MOST_INTEGERS) : [];
-    const areIntegers = members.every(({ name }) => parseInteger(memberIn(name)) !== undefined);
-    return mayBeIntegers && areIntegers ? 'intset' : 'hashtable';
+    const areIntegers =
+      count <= limits.setIntegers &&
+      elements().every(({ name }) => parseInteger(memberIn(name)) !== undefined);
+    return areIntegers ? 'intset' : 'hashtable';
   }
-  const mostCompact = type === 'hash' ? MOST_COMPACT_FIELDS : MOST_COMPACT_MEMBERS;
+  if (type === 'zset') {
+    const isCompact =
+      count <= limits.sortedSetMembers &&
+      elements().every(({ name }) => memberIn(name).length <= limits.sortedSetBytes);
+    return isCompact ? 'listpack' : 'skiplist';
+  }
   const isCompact =
-    count <= mostCompact &&
-    firstElements(keyspace, key, head, mostCompact).every(
-      ({ name, value }) => memberIn(name).length <= MOST_COMPACT_BYTES && value.length <= MOST_COMPACT_BYTES,
-    );
-  if (isCompact) return 'listpack';
-  return type === 'hash' ? 'hashtable' : 'skiplist';
+    count <= limits.hashFields &&
+    elements().every(({ name, value }) => Math.max(memberIn(name).length, value.length) <= limits.hashBytes);
+  return isCompact ? 'listpack' : 'hashtable';
 }
 
 /** About how many bytes the elements have. */

@@ -7,7 +7,8 @@
  * file; section 0 is for all.
  *
  *   owner     section 0 without a name: the key of the collection, where elements expire by themselves
- *   left over id 0, section 0, with the id of a removed collection as its name: it still has elements, which are invisible
+ *   left over id 0, section 0, with the id of a removed collection as its name: it still has elements, which are invisible.
+ *             A longer name is the first key of a removed range, without the slot; the value is then the key behind that range
  *
  * An id is the version of the command that has created the collection, and a number among those that the same command has created.
  */
@@ -47,15 +48,17 @@ export function ownerKey(slot: number, id: CollectionId): Buffer {
   return Buffer.concat([slotPrefix(slot), id, FOR_ALL]);
 }
 
-export function leftOverKey(slot: number, id: CollectionId): Buffer {
-  return Buffer.concat([slotPrefix(slot), LEFT_OVER, FOR_ALL, id]);
+/** The note about removed elements; `from`: the prefix of a collection, or the first key of a range. */
+export function leftOverKey(from: Buffer): Buffer {
+  return Buffer.concat([from.subarray(0, ID_AT), LEFT_OVER, FOR_ALL, from.subarray(ID_AT)]);
 }
 
 export function collectionOf(elementKey: Buffer): CollectionId {
   return elementKey.subarray(ID_AT, SECTION_AT);
 }
 
-/** The id of the removed collection; undefined: the key is one of an element. */
-export function leftOverIn(elementKey: Buffer): CollectionId | undefined {
-  return collectionOf(elementKey).equals(LEFT_OVER) ? elementKey.subarray(NAME_AT) : undefined;
+/** Where the removed elements of a note begin; undefined: the key is one of an element. */
+export function leftOverIn(elementKey: Buffer): Buffer | undefined {
+  if (!collectionOf(elementKey).equals(LEFT_OVER)) return undefined;
+  return Buffer.concat([elementKey.subarray(0, ID_AT), elementKey.subarray(NAME_AT)]);
 }

@@ -3,7 +3,7 @@
  * and copied as all records are. Its keys are in order (`engine/key-order/element-order.ts`).
  *
  * A collection that is removed or replaced loses its head alone. A few elements go with it; more are *left over*, and the leader has them
- * removed in slices, as if they had expired.
+ * removed in slices, as if they had expired. The same happens to a large range that a collection discards, as a trimmed stream does.
  *
  * Invariants:
  * - elements whose head is gone are invisible, because no other collection gets their id;
@@ -12,7 +12,7 @@
 
 import { invariant } from '../../base/errors.js';
 import { slotPrefix } from '../../base/key-places.js';
-import { rangeOf } from '../../base/key-range.js';
+import { type KeyRange, rangeOf } from '../../base/key-range.js';
 import { firstTokenOfSlot, slotOfToken } from '../../base/slots.js';
 import type { EngineRecord, KeyRanks, OrderVisitor } from '../../engine/types.js';
 import { BucketKeySpace, type KeySpaceParts } from '../key-space.js';
@@ -32,6 +32,8 @@ import { headIn, storedHead } from './stored-value.js';
 
 /** Elements that are removed with their collection. */
 const FEW = 16;
+/** Elements of a discarded range that are removed at once. */
+const FEW_OF_RANGE = 256;
 /** Elements of removed collections that one command of the log removes: some milliseconds of work. */
 const SLICE = 1000;
 /** Removed collections that one search reports besides those that it finds. */
@@ -127,10 +129,9 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
 
   // Removed collections
 
-  /** Returns up to `limit` keys of a collection. */
-  #keysOf(slot: number, id: CollectionId, limit: number): Buffer[] {
+  /** Returns up to `limit` keys of a range. */
+  #keysIn(slot: number, { from, to }: KeyRange, limit: number): Buffer[] {
     const keys: Buffer[] = [];
-    const { from, to } = rangeOf({ prefix: collectionPrefix(slot, id) });
     this.walkKeys(slot, from, to, false, (key) => keys.push(key) < limit);
     return keys;
   }
@@ -139,14 +140,29 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
   leave(slot: number, stored: Buffer): void {
     const head = headIn(stored);
     if (head === undefined) return;
-    const { id, count } = head;
-    const keys = this.#keysOf(slot, id, FEW + 1);
-    if (keys.length <= FEW) {
-      for (const key of keys) this.erase(key);
-      return;
-    }
-    const key = leftOverKey(slot, id);
-    this.write(key, Buffer.alloc(0), Math.max(1, this.nowMs));
+    const prefix = collectionPrefix(slot, head.id);
+    const keys = this.#keysIn(slot, rangeOf({ prefix }), FEW + 1);
+    if (keys.length > FEW) this.#leaveOver(prefix, Buffer.alloc(0), head.count);
+    else for (const key of keys) this.erase(key);
+  }
+
+  discardRange(slot: number, from: Buffer, to: Buffer, count: number): void {
+    if (count > FEW_OF_RANGE) this.#leaveOver(from, to, count);
+    else for (const key of this.#keysIn(slot, { from, to }, count)) this.erase(key);
+  }
+
+  discardedRanges(slot: number, id: CollectionId): { readonly from: Buffer; readonly to: Buffer }[] {
+    const notes = rangeOf({ prefix: leftOverKey(collectionPrefix(slot, id)) });
+    return this.#keysIn(slot, notes, Number.POSITIVE_INFINITY).map((note) => ({
+      from: leftOverIn(note)!,
+      to: this.read(note)!.value,
+    }));
+  }
+
+  /** An empty `to`: all keys that begin with `from`. */
+  #leaveOver(from: Buffer, to: Buffer, count: number): void {
+    const key = leftOverKey(from);
+    this.write(key, to, Math.max(1, this.nowMs));
     this.#leftOverCount += count;
     this.#noteLeftOver(key, this.version);
   }
@@ -163,9 +179,10 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     if (!this.mayWrite(slot)) return false;
     const record = this.engine.get(token, key);
     if (record === undefined || record.version !== version || !this.isExpired(record)) return false;
-    const id = leftOverIn(key);
-    if (id === undefined) return this.#expire(slot, key);
-    const keys = this.#keysOf(slot, id, SLICE);
+    const from = leftOverIn(key);
+    if (from === undefined) return this.#expire(slot, key);
+    const range = record.value.length === 0 ? rangeOf({ prefix: from }) : { from, to: record.value };
+    const keys = this.#keysIn(slot, range, SLICE);
     for (const each of keys) this.erase(each);
     this.#leftOverCount = Math.max(0, this.#leftOverCount - keys.length);
     if (keys.length < SLICE) return this.erase(key);

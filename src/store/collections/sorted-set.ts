@@ -139,16 +139,31 @@ export class SortedSet {
     return { first: this.#order.rankOf(first), end: this.#order.rankOf(end) };
   }
 
-  /** For a set whose members all have the same score. */
+  /** For a set whose members are in the order of their bytes, as they are when all have the same score. */
   spanOfMembers({ min, max }: MemberRange): Span {
-    const score = this.#order.nameAt(0)?.subarray(0, SCORE_BYTES) ?? NOTHING;
     const rankOf = (bound: MemberBound, isEnd: boolean): number => {
       if (bound === 'least') return 0;
       if (bound === 'greatest') return this.size;
-      const isBehind = bound.isExclusive !== isEnd;
-      return this.#order.rankOf(Buffer.concat([score, bound.member, isBehind ? SMALLEST : NOTHING]));
+      return this.#rankAmongMembers(
+        bound.isExclusive === isEnd ? bound.member : Buffer.concat([bound.member, SMALLEST]),
+      );
     };
     return { first: rankOf(min, false), end: rankOf(max, true) };
+  }
+
+  /** Number of members before this one, which need not be there. */
+  #rankAmongMembers(member: Buffer): number {
+    const nameAt = (rank: number): Buffer => this.#order.nameAt(rank) ?? NOTHING;
+    const score = nameAt(0).subarray(0, SCORE_BYTES);
+    if (score.equals(nameAt(this.size - 1).subarray(0, SCORE_BYTES)))
+      return this.#order.rankOf(Buffer.concat([score, member]));
+    let [low, high] = [0, this.size];
+    while (low < high) {
+      const middle = Math.floor((low + high) / 2);
+      if (member.compare(nameAt(middle), SCORE_BYTES) > 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 
   /** Up to `limit` members of a span; `isReverse`: the last one first. */

@@ -6,6 +6,7 @@
  */
 import { isWord, parseInteger, quotedWord, wrongArgumentCount } from '../arguments.js';
 import { encodingOfCollection } from '../collections/description.js';
+import { type EncodingLimits, limitsIn, limitsWord } from '../collections/encoding-limits.js';
 import { headIn, stringIn } from '../collections/stored-value.js';
 import type { CommandDefinition, KeySpace } from '../command.js';
 import { ErrorReply, type Reply, SimpleString } from '../reply.js';
@@ -50,9 +51,9 @@ function checkSubcommand(args: readonly Buffer[]): ErrorReply | undefined {
   return subcommand instanceof ErrorReply ? subcommand : undefined;
 }
 
-function encodingOf(keyspace: KeySpace, key: Buffer, stored: Buffer): string {
+function encodingOf(keyspace: KeySpace, key: Buffer, stored: Buffer, limits: EncodingLimits): string {
   const head = headIn(stored);
-  if (head !== undefined) return encodingOfCollection(keyspace, key, head);
+  if (head !== undefined) return encodingOfCollection(keyspace, key, head, limits);
   const value = stringIn(stored);
   if (parseInteger(value) !== undefined) return 'int';
   return value.length <= MAX_EMBEDDED_BYTES ? 'embstr' : 'raw';
@@ -79,15 +80,16 @@ export const object: CommandDefinition = {
   validate: checkSubcommand,
   checkSubcommand,
   withoutKey: () => HELP,
+  withLimits: (args, limits) => (args.length === 2 ? [...args, limitsWord(limits)] : args),
   execute(context, args) {
-    const subcommand = subcommandOf(args);
+    const subcommand = subcommandOf(args.slice(0, 2));
     if (subcommand instanceof ErrorReply) return subcommand;
     if (subcommand === 'HELP') return HELP;
     const record = context.keyspace.find(args[1]!);
     if (record === undefined) return null;
     switch (subcommand) {
       case 'ENCODING':
-        return Buffer.from(encodingOf(context.keyspace, args[1]!, record.value), 'latin1');
+        return Buffer.from(encodingOf(context.keyspace, args[1]!, record.value, limitsIn(args[2])), 'latin1');
       case 'FREQ':
         return context.keyspace.useOf?.(args[1]!)?.frequency ?? NO_FREQUENCY;
       case 'IDLETIME':

@@ -12,6 +12,7 @@ const LENGTH_OF_64_BITS = 0x81;
 const COMPRESSED = 3;
 /** The shortest match that LZF refers to. */
 const LEAST_MATCH = 2;
+export const LISTPACK_HEADER_BYTES = 6;
 
 /** Bytes of a little-endian integer with a sign. */
 function signedAt(bytes: Buffer, at: number, size: number): Buffer {
@@ -28,9 +29,8 @@ export class DumpReader {
   }
 
   /** A count or a length. A number below zero: the form of a string that has no length here. */
-  #lengthOrForm(): number {
+  #lengthOrForm(first: number): number {
     const reader = this.#reader;
-    const first = reader.u8();
     const rest = first & 0x3f;
     if (first < 0x40) return rest;
     if (first < 0x80) return rest * 256 + reader.u8();
@@ -40,14 +40,25 @@ export class DumpReader {
     throw new DecodeError('a length of a dump has an unknown form');
   }
 
-  length(): number {
-    const length = this.#lengthOrForm();
+  /** `first`: its first byte, if that has been read. */
+  length(first = this.#reader.u8()): number {
+    const length = this.#lengthOrForm(first);
     if (length < 0) throw new DecodeError('a dump has a string where a length belongs');
     return length;
   }
 
+  /** A number of up to 64 bits in the form of a length. */
+  long(): bigint {
+    const first = this.#reader.u8();
+    return first === LENGTH_OF_64_BITS ? this.raw(8).readBigUInt64BE() : BigInt(this.length(first));
+  }
+
+  raw(sizeBytes: number): Buffer {
+    return this.#reader.raw(sizeBytes);
+  }
+
   string(): Buffer {
-    const length = this.#lengthOrForm();
+    const length = this.#lengthOrForm(this.#reader.u8());
     if (length >= 0) return this.#reader.raw(length);
     const form = -1 - length;
     if (form < COMPRESSED) return signedAt(this.#reader.raw(2 ** form), 0, 2 ** form);
@@ -94,16 +105,21 @@ function decompressed(bytes: Buffer, sizeBytes: number): Buffer {
   return text;
 }
 
+/** Each entry of a listpack is followed by its length, in this many groups of 7 bits. Redis takes a third and each further group one length early. */
+export function backLengthBytes(length: number): number {
+  if (length < 2 ** 7) return 1;
+  return 2 + [14, 21, 28].filter((bits) => length >= 2 ** bits - 1).length;
+}
+
 /** The strings of a listpack. */
 export function listpackIn(bytes: Buffer): Buffer[] {
   const reader = new ByteReader(bytes);
-  reader.skip(6);
+  reader.skip(LISTPACK_HEADER_BYTES);
   const strings: Buffer[] = [];
   for (let first = reader.u8(); first !== 0xff; first = reader.u8()) {
     const start = reader.position - 1;
     strings.push(listpackEntry(reader, first));
-    // Each entry is followed by its length, in groups of 7 bits.
-    for (let length = reader.position - start; length > 0; length = Math.floor(length / 128)) reader.u8();
+    reader.skip(backLengthBytes(reader.position - start));
   }
   reader.end();
   return strings;

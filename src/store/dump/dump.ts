@@ -3,7 +3,7 @@
  *
  *   dump = type u8 | value | version u16 | CRC-64 of all before it
  *
- * What is written here are the plain forms, which every Redis since 3.2 reads.
+ * What is written here are the plain forms, which every Redis since 3.2 reads; streams need Redis 7.0.
  */
 import { ByteWriter, DecodeError } from '../../base/bytes.js';
 import { Hash } from '../collections/hash.js';
@@ -12,12 +12,16 @@ import { MemberSet } from '../collections/member-set.js';
 import { parseScore } from '../collections/scores.js';
 import { type ScoredMember, SortedSet } from '../collections/sorted-set.js';
 import { headIn, stringIn } from '../collections/stored-value.js';
+import { Stream } from '../collections/stream.js';
 import type { KeySpace } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import { crc64 } from './crc64.js';
 import { DumpReader, intsetIn, listpackIn } from './dump-reader.js';
+import { writeLength, writeStrings } from './dump-writer.js';
+import { type DumpedStream, readStream, restoreStream, writeStream } from './stream-dump.js';
 
 const WRITTEN_VERSION = 7;
+const WRITTEN_VERSION_OF_STREAMS = 10;
 /** Of Redis 7.4. */
 const LATEST_VERSION = 12;
 const CHECKSUM_BYTES = 8;
@@ -31,10 +35,13 @@ const FORM = {
   hash: 4,
   sortedSet: 5,
   integers: 11,
+  stream1: 15,
   compactHash: 16,
   compactSortedSet: 17,
   compactList: 18,
+  stream2: 19,
   compactSet: 20,
+  stream3: 21,
 } as const;
 
 /** In a compact list: the next element is a string of its own, and not several in a listpack. */
@@ -42,29 +49,9 @@ const ALONE = 1;
 
 const WRONG_FOOTER = ErrorReply.of('WRONG_ARGUMENTS', 'DUMP payload version or checksum are wrong');
 const BAD_FORMAT = ErrorReply.of('WRONG_ARGUMENTS', 'Bad data format');
-const NOT_YET = ErrorReply.of('NOT_SUPPORTED', 'values of this type cannot be dumped');
-
-function writeLength(writer: ByteWriter, length: number): void {
-  if (length < 0x40) writer.u8(length);
-  else if (length < 0x4000) {
-    writer.u8(0x40 | (length >> 8));
-    writer.u8(length & 0xff);
-  } else {
-    const bytes = Buffer.alloc(5, 0x80);
-    bytes.writeUInt32BE(length, 1);
-    writer.raw(bytes);
-  }
-}
-
-function writeStrings(writer: ByteWriter, strings: Iterable<Buffer>): void {
-  for (const string of strings) {
-    writeLength(writer, string.length);
-    writer.raw(string);
-  }
-}
 
 /** Undefined: there is no such key. */
-export function dumpOf(keyspace: KeySpace, key: Buffer): Buffer | ErrorReply | undefined {
+export function dumpOf(keyspace: KeySpace, key: Buffer): Buffer | undefined {
   const record = keyspace.find(key);
   if (record === undefined) return undefined;
   const writer = new ByteWriter(64 + record.value.length);
@@ -95,8 +82,11 @@ export function dumpOf(keyspace: KeySpace, key: Buffer): Buffer | ErrorReply | u
       writeStrings(writer, [member]);
       writer.f64(score);
     }
-  } else return NOT_YET;
-  writer.u16(WRITTEN_VERSION);
+  } else {
+    writer.u8(FORM.stream2);
+    writeStream(writer, Stream.open(keyspace, key));
+  }
+  writer.u16(type === 'stream' ? WRITTEN_VERSION_OF_STREAMS : WRITTEN_VERSION);
   writer.raw(crc64(writer.view()));
   return writer.take();
 }
@@ -113,7 +103,8 @@ type Restored =
   | { readonly type: 'hash'; readonly pairs: readonly Buffer[] }
   | { readonly type: 'set'; readonly members: readonly Buffer[] }
   | { readonly type: 'list'; readonly elements: readonly Buffer[] }
-  | { readonly type: 'zset'; readonly scored: readonly ScoredMember[] };
+  | { readonly type: 'zset'; readonly scored: readonly ScoredMember[] }
+  | { readonly type: 'stream'; readonly stream: DumpedStream };
 
 /** The value of a dump that `checkDump` has accepted. */
 export function readDump(dump: Buffer): Restored | ErrorReply {
@@ -154,6 +145,12 @@ function readValue(reader: DumpReader, form: number): Restored {
     }
     case FORM.compactSortedSet:
       return { type: 'zset', scored: scoredIn(listpackIn(reader.string())) };
+    case FORM.stream1:
+      return { type: 'stream', stream: readStream(reader, 1) };
+    case FORM.stream2:
+      return { type: 'stream', stream: readStream(reader, 2) };
+    case FORM.stream3:
+      return { type: 'stream', stream: readStream(reader, 3) };
     default:
       throw new DecodeError(`form ${form} of a dump is not known`);
   }
@@ -189,6 +186,7 @@ export function restoreValue(keyspace: KeySpace, key: Buffer, restored: Restored
   }
   if (restored.type === 'set') MemberSet.store(keyspace, key, restored.members);
   else if (restored.type === 'zset') SortedSet.store(keyspace, key, restored.scored);
+  else if (restored.type === 'stream') restoreStream(Stream.open(keyspace, key), restored.stream);
   else if (restored.type === 'list') {
     const list = List.open(keyspace, key);
     for (const element of restored.elements) list.push('right', element);

@@ -8,6 +8,7 @@ import {
   ErrorReply,
   isArrayReply,
   MapReply,
+  NestedMapReply,
   NullArray,
   PairsReply,
   type Reply,
@@ -46,7 +47,8 @@ export function luaValueOf(reply: Reply, protocol: 2 | 3, spend: Spend): LuaValu
     return isNew ? field('verbatim_string', field('format', 'txt').with('string', text)) : text;
   }
   if (reply instanceof MapReply) {
-    if (!isNew) return listOf(reply.entries.flat(), convert);
+    if (!isNew)
+      return listOf(reply instanceof NestedMapReply ? reply.entries : reply.entries.flat(), convert);
     const map = new LuaTable();
     for (const [key, value] of reply.entries) map.set(convert(key) ?? NULL_POINTER, convert(value));
     return field('map', map);

@@ -12,7 +12,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { CommandDefinition } from '../command.js';
 import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
 import { GlobPattern } from '../glob.js';
-import { useOfKey } from '../key-use.js';
+import { READS, useOfKey } from '../key-use.js';
 
 export interface KeyRule {
   /** Bits as in `useOfKey`. */
@@ -86,7 +86,10 @@ export class ScriptRights {
         : 'channel';
     if (definition === undefined) return undefined;
     const shape = shapeOf(definition, args);
+    const readsAnyKey = definition.readsAnyKey?.(args) !== undefined;
     const isAllowed = sets.some(({ keys }) => {
+      if (readsAnyKey && !keys.some(({ uses, glob }) => (uses & READS) !== 0 && glob.matchesAll))
+        return false;
       for (let n = 0; n < keyCount(shape, args.length); n++) {
         const key = args[keyIndex(shape, n)]!;
         const use = useOfKey(definition, args, n);

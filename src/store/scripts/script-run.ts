@@ -35,7 +35,7 @@ const DENIALS = {
 
 /** Commands of Redis that scripts cannot call, besides those of the store. */
 const CONNECTION_COMMANDS =
-  /^(acl|asking|auth|client|cluster|command|config|debug|discard|eval(sha)?(_ro)?|exec|hello|info|latency|memory|monitor|multi|p?subscribe|p?unsubscribe|quit|readonly|readwrite|reset|role|s(un)?subscribe|script|select|shutdown|slowlog|unwatch|wait|watch)$/;
+  /^(acl|asking|auth|client|cluster|command|config|debug|discard|eval(sha)?(_ro)?|exec|function|hello|info|latency|memory|monitor|multi|p?subscribe|p?unsubscribe|quit|readonly|readwrite|reset|role|s(un)?subscribe|script|select|shutdown|slowlog|unwatch|wait|watch)$/;
 
 /** Commands that need no store, or that the store lacks. */
 const OWN_COMMANDS: ReadonlySet<string> = new Set(['echo', 'ping', 'publish', 'spublish', 'time']);

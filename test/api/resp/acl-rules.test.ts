@@ -6,6 +6,8 @@ import { openServer } from './test-server.js';
 
 const RULES = [
   ['on', 'nopass', '~app:*', '%R~ro:*', '%W~wo:*', '+@read', '+set', '-get'],
+  ['+@write'],
+  ['-@all', '+@keyspace', '+@geo', '+@stream', '-@blocking', '-xgroup|destroy'],
   ['+@all', '-@dangerous', '-config|get', 'resetkeys', '~*'],
   ['-@all', '+config|get', '+@string', '-@write'],
   ['nocommands', '+client', '-client|kill', '+acl|whoami'],
@@ -74,6 +76,39 @@ const QUESTIONS = [
     'object encoding wo:1',
     'object encoding other',
     'memory usage other',
+  ],
+  ...[
+    'xadd wo:1 * f v',
+    'xlen wo:1',
+    'xrange wo:1 - +',
+    'xread streams ro:1 app:1 0 0',
+    'xread streams ro:1 wo:1 0 0',
+  ],
+  ...[
+    'xreadgroup group g c streams ro:1 >',
+    'xreadgroup group g c streams wo:1 >',
+    'xack wo:1 g 1',
+    'xclaim wo:1 g c 0 1',
+  ],
+  ...[
+    'xgroup create wo:1 g 0',
+    'xgroup destroy ro:1 g',
+    'xinfo stream ro:1',
+    'xinfo groups wo:1',
+    'xpending wo:1 g',
+  ],
+  ...[
+    'sort ro:1',
+    'sort ro:1 store wo:1',
+    'sort ro:1 store ro:2',
+    'sort_ro wo:1',
+    'geoadd wo:1 1 1 m',
+    'geopos wo:1 m',
+  ],
+  ...[
+    'georadius ro:1 1 1 1 m store wo:1',
+    'georadius ro:1 1 1 1 m store ro:2',
+    'geosearchstore wo:1 ro:1 frommember m byradius 1 m',
   ],
 ];
 

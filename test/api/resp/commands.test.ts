@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { type CommandArgument, parseSyntax } from '../../../src/api/resp/command-syntax.js';
 import { CONNECTION_COMMANDS, createCommandTable } from '../../../src/api/resp/commands/index.js';
 import {
   type Decoded,
@@ -24,18 +25,31 @@ function fields(reply: Decoded): Map<string, string> {
 
 const error = (text: string): RespError => new RespError(text);
 
+function leastWords(parts: readonly CommandArgument[]): number {
+  let words = 0;
+  for (const { kind, token, optional, parts: inner } of parts) {
+    if (optional === true) continue;
+    if (token !== undefined && kind !== 'pure-token') words++;
+    if (inner === undefined) words++;
+    else
+      words +=
+        kind === 'oneof' ? Math.min(...inner.map((choice) => leastWords([choice]))) : leastWords(inner);
+  }
+  return words;
+}
+
 describe('the command table', () => {
   it('describes the arguments, the cost and the version of every command', async () => {
     const client = await open();
     const documents = (await client.command('COMMAND', 'DOCS')) as (string | Decoded[])[];
     expect(documents).toHaveLength(createCommandTable().entries.length * 2);
-    for (const { name, shape, subcommands } of createCommandTable().entries) {
+    for (const { name, shape, subcommands, data } of createCommandTable().entries) {
       expect([name, shape.since]).toEqual([name, expect.stringMatching(/^\d+\.\d+\.\d+$/)]);
       if (subcommands.length > 0) continue;
       expect([name, shape.syntax, shape.complexity]).toEqual([name, expect.any(String), expect.any(String)]);
       // The number of required names must match the arity.
-      const least = shape.syntax?.replace(/\[.*\]|\.\.\./g, '').match(/[^\s()]+/g)?.length ?? 0;
-      if (name !== 'object') expect([name, least + 1]).toEqual([name, Math.abs(shape.arity)]);
+      const least = leastWords(parseSyntax(shape.syntax ?? ''));
+      if (data?.subcommands === undefined) expect([name, least + 1]).toEqual([name, Math.abs(shape.arity)]);
     }
   });
 
@@ -47,7 +61,7 @@ describe('the command table', () => {
         entry.name.toUpperCase(),
         entry.name.replace(/^./, (c) => c.toUpperCase()),
       ]) {
-        const bytes = Buffer.from(`xx${name}yy`);
+        const bytes = Buffer.from(`qq${name}yy`);
         expect(table.find(bytes, 2, 2 + name.length)).toBe(entry);
         expect(table.find(bytes, 1, 2 + name.length)).toBeUndefined();
         expect(table.find(bytes, 2, 3 + name.length)).toBeUndefined();

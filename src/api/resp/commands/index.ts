@@ -18,6 +18,7 @@ import { discard } from './discard.js';
 import { echo } from './echo.js';
 import { evalCommand, evalRo, evalsha, evalshaRo } from './eval.js';
 import { exec } from './exec.js';
+import { functionCommand } from './function.js';
 import { hello } from './hello.js';
 import { info } from './info.js';
 import { latency } from './latency.js';
@@ -65,6 +66,7 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
   evalsha,
   evalshaRo,
   exec,
+  functionCommand,
   hello,
   info,
   latency,

@@ -17,7 +17,7 @@ export const quoinHold: ConnectionCommand = {
   category: 'generic',
   since: '0.3.0',
   summary: "Gives a lock back as soon as the client's process has ended.",
-  syntax: 'bucket key token address|OFF',
+  syntax: 'bucket key token (address|OFF)',
   complexity: 'O(1)',
   inTransaction: 'refused',
   run(client, words, server) {

@@ -19,7 +19,7 @@ export const linsert: CommandDefinition = {
   category: 'list',
   since: '2.2.0',
   summary: 'Puts an element before or after another one, and returns the length of the list.',
-  syntax: 'key BEFORE|AFTER pivot element',
+  syntax: 'key (BEFORE|AFTER) pivot element',
   complexity: 'O(N) for N elements before the other one',
   validate: check,
   execute({ keyspace }, args) {

@@ -51,7 +51,7 @@ export const lmove: CommandDefinition = {
   arity: 5,
   since: '6.2.0',
   summary: 'Moves an element from one end of a list to an end of another one, and returns it.',
-  syntax: 'source destination LEFT|RIGHT LEFT|RIGHT',
+  syntax: 'source destination (LEFT|RIGHT) (LEFT|RIGHT)',
   validate: check,
   execute: ({ keyspace }, args) =>
     check(args) ?? moveElement(keyspace, args, endOf(args[2]!)!, endOf(args[3]!)!),

@@ -41,7 +41,7 @@ export const lmpop: CommandDefinition = {
   category: 'list',
   since: '7.0.0',
   summary: 'Removes elements of the first list that has any, and returns them with its key.',
-  syntax: 'numkeys key... LEFT|RIGHT [COUNT count]',
+  syntax: 'numkeys key... (LEFT|RIGHT) [COUNT count]',
   complexity: 'O(N+M) for N keys and M elements',
   validate(args) {
     const wanted = parse(args);

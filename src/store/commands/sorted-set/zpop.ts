@@ -94,7 +94,7 @@ export const zmpop: CommandDefinition = {
   category: 'sorted-set',
   since: '7.0.0',
   summary: 'Removes members of the first sorted set that has any, and returns them with its key.',
-  syntax: 'numkeys key... MIN|MAX [COUNT count]',
+  syntax: 'numkeys key... (MIN|MAX) [COUNT count]',
   complexity: 'O(K+M log N) for K keys and M removed members of a set of N',
   validate(args) {
     const wanted = parse(args);

@@ -1,0 +1,35 @@
+/** FUNCTION FLUSH and FUNCTION LIST, for tools that empty or inspect a server. Libraries of functions cannot be loaded, so there are never any. */
+import { OK } from '../../../store/reply.js';
+import { container } from '../container.js';
+import { invalidArgument } from '../messages.js';
+import { lower } from '../words.js';
+
+export const functionCommand = container({
+  name: 'function',
+  category: 'scripting',
+  since: '7.0.0',
+  summary: 'Tells that there are no libraries of functions; use EVAL.',
+  flags: ['noscript'],
+  inTransaction: 'queued',
+  subcommands: [
+    {
+      name: 'flush',
+      arity: -2,
+      since: '7.0.0',
+      usage: '[ASYNC|SYNC]',
+      summary: 'Remove all libraries. There are none.',
+      run: (_client, args) =>
+        args.length > 1 || (args.length === 1 && !/^a?sync$/.test(lower(args[0])))
+          ? invalidArgument('FUNCTION FLUSH only supports SYNC|ASYNC option')
+          : OK,
+    },
+    {
+      name: 'list',
+      arity: -2,
+      since: '7.0.0',
+      usage: '[LIBRARYNAME <pattern>] [WITHCODE]',
+      summary: 'Return the libraries. There are none.',
+      run: () => [],
+    },
+  ],
+});

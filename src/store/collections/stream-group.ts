@@ -1,0 +1,235 @@
+/**
+ * A consumer group of a stream (`stream.ts`): its consumers, and the entries that they have got and not acknowledged, which are *pending*.
+ *
+ *   state                         number varint | last delivered id | entries read i64 (-1: unknown) | consumers created varint
+ *   behind the group's number:
+ *     1 | name of a consumer      its number varint | last seen, ms varint
+ *     2 | number of a consumer    its name
+ *     3 | id                      number of the consumer varint | delivered, ms varint | deliveries i64
+ *     4 | number of a consumer | id
+ *
+ * Numbers in names are u32, and are not used twice. Times are those of the log. As in Redis, reading, claiming and acknowledging do not count as
+ * changes of the key: they leave the head as it is, so they end no WATCH and wake no reader.
+ *
+ * Invariant: kinds 3 and 4 have the same ids.
+ */
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { invariant } from '../../base/errors.js';
+import type { Section } from './collection.js';
+import { bytesBehind, idBytes, idIn, STREAM_ID_BYTES, type StreamId } from './stream-id.js';
+
+const CONSUMERS = Buffer.from([1]);
+const NAMES = Buffer.from([2]);
+const PENDING = Buffer.from([3]);
+const OWNED = Buffer.from([4]);
+
+/** In place of the number of entries that a group has read. */
+export const UNKNOWN = -1n;
+
+export interface Consumer {
+  readonly name: Buffer;
+  readonly number: number;
+  readonly seenAtMs: number;
+}
+
+export interface PendingEntry {
+  readonly id: StreamId;
+  /** The number of its consumer. */
+  readonly owner: number;
+  readonly deliveredAtMs: number;
+  readonly deliveries: bigint;
+}
+
+export function numberBytes(number: number): Buffer {
+  const bytes = Buffer.allocUnsafe(4);
+  bytes.writeUInt32BE(number);
+  return bytes;
+}
+
+/** Clients can set counters to any integer of 64 bits. One that passes the greatest value wraps around, as in Redis. */
+export function writeCounter(writer: ByteWriter, counter: bigint): void {
+  const bytes = Buffer.allocUnsafe(8);
+  bytes.writeBigInt64LE(BigInt.asIntN(64, counter));
+  writer.raw(bytes);
+}
+
+export function readCounter(reader: ByteReader): bigint {
+  return reader.raw(8).readBigInt64LE();
+}
+
+export class StreamGroup {
+  readonly name: Buffer;
+  /** The last entry that was delivered. */
+  lastId: StreamId = 0n;
+  /** How many entries were added to the stream up to that one, or `UNKNOWN`. */
+  entriesRead = UNKNOWN;
+  #consumersCreated = 0;
+  readonly #number: number;
+  readonly #groups: Section;
+  readonly #records: Section;
+  readonly #consumers: Section;
+  readonly #pending: Section;
+
+  /** `groups`: the states of all groups; `records`: their other records. */
+  static find(groups: Section, records: Section, name: Buffer): StreamGroup | undefined {
+    const state = groups.get(name)?.value;
+    if (state === undefined) return undefined;
+    const reader = new ByteReader(state);
+    const group = new StreamGroup(groups, records, name, reader.varint());
+    group.lastId = idIn(reader.raw(STREAM_ID_BYTES));
+    group.entriesRead = readCounter(reader);
+    group.#consumersCreated = reader.varint();
+    return group;
+  }
+
+  constructor(groups: Section, records: Section, name: Buffer, number: number) {
+    this.name = name;
+    this.#number = number;
+    this.#groups = groups;
+    this.#records = records.part(numberBytes(number));
+    this.#consumers = this.#records.part(CONSUMERS);
+    this.#pending = this.#records.part(PENDING);
+  }
+
+  /** To be called after a change of `lastId` or `entriesRead`. */
+  save(): void {
+    const writer = new ByteWriter(48);
+    writer.varint(this.#number);
+    writer.raw(idBytes(this.lastId));
+    writeCounter(writer, this.entriesRead);
+    writer.varint(this.#consumersCreated);
+    this.#groups.put(this.name, writer.take());
+  }
+
+  destroy(): void {
+    this.#groups.remove(this.name);
+    this.#records.discard();
+  }
+
+  // Consumers
+
+  get consumerCount(): number {
+    return this.#consumers.size;
+  }
+
+  /** Undefined: there is no such consumer. */
+  consumer(name: Buffer): Consumer | undefined {
+    const record = this.#consumers.get(name);
+    if (record === undefined) return undefined;
+    const reader = new ByteReader(record.value);
+    return { name, number: reader.varint(), seenAtMs: reader.varint() };
+  }
+
+  /** In the order of their names. */
+  consumers(): Consumer[] {
+    return this.#consumers.names().map((name) => this.consumer(name)!);
+  }
+
+  /** Notes that a consumer was seen, and creates it if it is new. */
+  see(name: Buffer, nowMs: number): Consumer {
+    const present = this.consumer(name);
+    if (present?.seenAtMs === nowMs) return present;
+    const number = present?.number ?? this.#consumersCreated++;
+    const writer = new ByteWriter(16);
+    writer.varint(number);
+    writer.varint(nowMs);
+    this.#consumers.put(name, writer.take());
+    if (present === undefined) {
+      this.#records.part(NAMES).put(numberBytes(number), name);
+      this.save();
+    }
+    return { name, number, seenAtMs: nowMs };
+  }
+
+  nameOfOwner({ owner }: PendingEntry): Buffer {
+    const record = this.#records.part(NAMES).get(numberBytes(owner));
+    invariant(record !== undefined, 'a pending entry belongs to a consumer that is not there');
+    return record.value;
+  }
+
+  /** Returns the number of its pending entries, which are dropped. */
+  removeConsumer({ name, number }: Consumer): number {
+    const owned = this.#ownedBy(number);
+    const ids = owned.names();
+    for (const id of ids) this.#pending.remove(id);
+    owned.discard();
+    this.#consumers.remove(name);
+    this.#records.part(NAMES).remove(numberBytes(number));
+    return ids.length;
+  }
+
+  // Pending entries
+
+  #ownedBy(owner: number): Section {
+    return this.#records.part(Buffer.concat([OWNED, numberBytes(owner)]));
+  }
+
+  #pendingOf(consumer: Consumer | undefined): Section {
+    return consumer === undefined ? this.#pending : this.#ownedBy(consumer.number);
+  }
+
+  /** Of one consumer, or of all. */
+  pendingCount(consumer?: Consumer): number {
+    return this.#pendingOf(consumer).size;
+  }
+
+  /** Undefined: the entry is not pending. */
+  pending(id: StreamId): PendingEntry | undefined {
+    const record = this.#pending.get(idBytes(id));
+    if (record === undefined) return undefined;
+    const reader = new ByteReader(record.value);
+    return { id, owner: reader.varint(), deliveredAtMs: reader.varint(), deliveries: readCounter(reader) };
+  }
+
+  /** Undefined: nothing is pending. */
+  get lastPendingId(): StreamId | undefined {
+    return this.#pending.names(1, { isReverse: true }).map(idIn)[0];
+  }
+
+  /** Up to `limit` pending entries from `start` through `end`, of one consumer or of all. */
+  pendingRange(start: StreamId, end: StreamId, limit: number, filter: PendingFilter = {}): PendingEntry[] {
+    const { consumer, deliveredByMs = Number.POSITIVE_INFINITY } = filter;
+    const found: PendingEntry[] = [];
+    if (start > end || limit === 0) return found;
+    this.#pendingOf(consumer).walk(
+      (name) => {
+        const entry = this.pending(idIn(name));
+        invariant(entry !== undefined, 'a consumer has a pending entry that its group lacks');
+        if (entry.deliveredAtMs <= deliveredByMs) found.push(entry);
+        return found.length < limit;
+      },
+      { from: idBytes(start), to: bytesBehind(end) },
+    );
+    return found;
+  }
+
+  /** Makes an entry pending, and takes it from the consumer that had it. */
+  putPending({ id, owner, deliveredAtMs, deliveries }: PendingEntry): void {
+    const name = idBytes(id);
+    const formerOwner = this.pending(id)?.owner;
+    if (formerOwner !== owner) {
+      if (formerOwner !== undefined) this.#ownedBy(formerOwner).remove(name);
+      this.#ownedBy(owner).put(name);
+    }
+    const writer = new ByteWriter(32);
+    writer.varint(owner);
+    writer.varint(deliveredAtMs);
+    writeCounter(writer, deliveries);
+    this.#pending.put(name, writer.take());
+  }
+
+  /** False: the entry was not pending. */
+  acknowledge(id: StreamId): boolean {
+    const entry = this.pending(id);
+    if (entry === undefined) return false;
+    const name = idBytes(id);
+    this.#ownedBy(entry.owner).remove(name);
+    return this.#pending.remove(name);
+  }
+}
+
+interface PendingFilter {
+  readonly consumer?: Consumer | undefined;
+  /** Entries that were delivered later are left out. */
+  readonly deliveredByMs?: number;
+}

@@ -1,0 +1,95 @@
+/** The ids of stream entries: milliseconds and a sequence number, each of 64 bits without a sign, held as one integer of 128 bits. */
+import { ErrorReply } from '../reply.js';
+
+export type StreamId = bigint;
+
+export const STREAM_ID_BYTES = 16;
+/** The greatest value of either half. */
+export const MAX_HALF = 2n ** 64n - 1n;
+export const MAX_ID: StreamId = 2n ** 128n - 1n;
+
+export const INVALID_ID = ErrorReply.of(
+  'WRONG_ARGUMENTS',
+  'Invalid stream ID specified as stream command argument',
+);
+const INVALID_START = ErrorReply.of('WRONG_ARGUMENTS', 'invalid start ID for the interval');
+const INVALID_END = ErrorReply.of('WRONG_ARGUMENTS', 'invalid end ID for the interval');
+
+const MAX_TEXT_BYTES = 127;
+/** Redis reads each half with `strtoull`, which accepts leading spaces and a plus sign. */
+const ID_TEXT = /^[\t-\r ]*\+?(\d+)(?:-[\t-\r ]*\+?(\d+))?$/;
+const EXCLUSIVE = 0x28;
+
+export function streamId(ms: bigint, sequence: bigint): StreamId {
+  return (ms << 64n) | sequence;
+}
+
+export function msOf(id: StreamId): bigint {
+  return id >> 64n;
+}
+
+export function sequenceOf(id: StreamId): bigint {
+  return id & MAX_HALF;
+}
+
+/** As clients see it: `1526985054069-0`. */
+export function idText(id: StreamId): Buffer {
+  return Buffer.from(`${msOf(id)}-${sequenceOf(id)}`, 'latin1');
+}
+
+/** Bytes whose order is that of the ids. */
+export function idBytes(id: StreamId): Buffer {
+  const bytes = Buffer.allocUnsafe(STREAM_ID_BYTES);
+  bytes.writeBigUInt64BE(msOf(id));
+  bytes.writeBigUInt64BE(sequenceOf(id), 8);
+  return bytes;
+}
+
+/** Bytes that sort behind those of this id, and before those of the next one. */
+export function bytesBehind(id: StreamId): Buffer {
+  return Buffer.concat([idBytes(id)], STREAM_ID_BYTES + 1);
+}
+
+export function idIn(bytes: Buffer): StreamId {
+  return streamId(bytes.readBigUInt64BE(), bytes.readBigUInt64BE(8));
+}
+
+/** `ms-sequence`, or `ms` alone. Undefined: the word is not an id. */
+export function parseId(word: Buffer, missingSequence = 0n): StreamId | undefined {
+  const match = word.length > MAX_TEXT_BYTES ? null : ID_TEXT.exec(word.toString('latin1'));
+  if (match === null) return undefined;
+  const ms = BigInt(match[1]!);
+  const sequence = match[2] === undefined ? missingSequence : BigInt(match[2]);
+  return ms > MAX_HALF || sequence > MAX_HALF ? undefined : streamId(ms, sequence);
+}
+
+export function parseIds(words: readonly Buffer[]): StreamId[] | ErrorReply {
+  const ids = words.map((word) => parseId(word));
+  return ids.every((id) => id !== undefined) ? ids : INVALID_ID;
+}
+
+export function isSign(word: Buffer, sign: string): boolean {
+  return word.length === 1 && word[0] === sign.charCodeAt(0);
+}
+
+/** An id, `-` for the least one, or `+` for the greatest one. */
+export function parseIdOrSign(word: Buffer, missingSequence = 0n): StreamId | undefined {
+  if (isSign(word, '-')) return 0n;
+  return isSign(word, '+') ? MAX_ID : parseId(word, missingSequence);
+}
+
+/** The first id of a range. `(` in front excludes the given id. */
+export function parseStart(word: Buffer): StreamId | ErrorReply {
+  if (word[0] !== EXCLUSIVE) return parseIdOrSign(word) ?? INVALID_ID;
+  const id = parseId(word.subarray(1));
+  if (id === undefined) return INVALID_ID;
+  return id === MAX_ID ? INVALID_START : id + 1n;
+}
+
+/** The last id of a range. `(` in front excludes the given id. */
+export function parseEnd(word: Buffer): StreamId | ErrorReply {
+  if (word[0] !== EXCLUSIVE) return parseIdOrSign(word, MAX_HALF) ?? INVALID_ID;
+  const id = parseId(word.subarray(1), MAX_HALF);
+  if (id === undefined) return INVALID_ID;
+  return id === 0n ? INVALID_END : id - 1n;
+}

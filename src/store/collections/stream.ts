@@ -1,0 +1,257 @@
+/**
+ * A stream: entries in the order of their ids, and consumer groups (`stream-group.ts`). Its key stays when it has no entries.
+ *
+ *   section 1   generation u32 | id -> block varint | (field bytes | value bytes)*
+ *   section 2   name of a group -> its state
+ *   section 3   number of a group u32 | ... -> its consumers and pending entries
+ *   details     last id | greatest deleted id | last trimmed id | entries added u64
+ *               | generation, groups created, last block, its entries, its bytes: varints
+ *
+ * A trim moves the last trimmed id, and discards the entries up to it. When XSETID makes such ids usable again, a new *generation* begins.
+ *
+ * Redis keeps entries in blocks, and an approximate trim (`~`) removes whole blocks alone. Entries have the number of such a block, so that
+ * these trims remove about the same entries here.
+ *
+ * Invariant: no record of the present generation up to the last trimmed id is read or written.
+ */
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { invariant } from '../../base/errors.js';
+import type { KeySpace } from '../command.js';
+import { type Collection, findCollection, openCollection, type Section } from './collection.js';
+import { DEFAULT_LIMITS } from './encoding-limits.js';
+import { numberBytes, readCounter, StreamGroup, writeCounter } from './stream-group.js';
+import { bytesBehind, idBytes, idIn, MAX_ID, STREAM_ID_BYTES, type StreamId } from './stream-id.js';
+
+const ENTRIES = 1;
+const GROUPS = 2;
+const OF_GROUPS = 3;
+
+/** The default of Redis's `stream-node-max-bytes`. */
+const BLOCK_BYTES = 4096;
+
+export interface StreamEntry {
+  readonly id: StreamId;
+  /** Fields and values in turns. */
+  readonly fields: readonly Buffer[];
+}
+
+export class Stream {
+  /** The next entry gets a greater id. */
+  #lastId: StreamId = 0n;
+  /** The greatest id that XDEL has removed. */
+  maxDeletedId: StreamId = 0n;
+  /** Entries that were ever added. */
+  entriesAdded = 0n;
+  #trimmedId: StreamId = 0n;
+  #generation = 0;
+  #groupsCreated = 0;
+  /** The block that gets the next entry, if it has room. */
+  #block = { number: 0, entries: 0, sizeBytes: 0 };
+  #entries: Section;
+  readonly #collection: Collection;
+
+  /** Undefined: there is no such key. */
+  static find(keyspace: KeySpace, key: Buffer): Stream | undefined {
+    const collection = findCollection(keyspace, key, 'stream');
+    return collection && new Stream(collection);
+  }
+
+  /** The present stream, or a new one. */
+  static open(keyspace: KeySpace, key: Buffer): Stream {
+    return new Stream(openCollection(keyspace, key, 'stream'));
+  }
+
+  private constructor(collection: Collection) {
+    this.#collection = collection;
+    if (collection.details.length > 0) {
+      const reader = new ByteReader(collection.details);
+      this.#lastId = idIn(reader.raw(STREAM_ID_BYTES));
+      this.maxDeletedId = idIn(reader.raw(STREAM_ID_BYTES));
+      this.#trimmedId = idIn(reader.raw(STREAM_ID_BYTES));
+      this.entriesAdded = readCounter(reader);
+      this.#generation = reader.varint();
+      this.#groupsCreated = reader.varint();
+      this.#block = { number: reader.varint(), entries: reader.varint(), sizeBytes: reader.varint() };
+    }
+    this.#entries = this.#entriesOfGeneration();
+  }
+
+  #entriesOfGeneration(): Section {
+    return this.#collection.section(ENTRIES).part(numberBytes(this.#generation));
+  }
+
+  /** To be called once, after all changes of entries, ids or the list of groups. */
+  save(): void {
+    const writer = new ByteWriter(96);
+    for (const id of [this.#lastId, this.maxDeletedId, this.#trimmedId]) writer.raw(idBytes(id));
+    writeCounter(writer, this.entriesAdded);
+    const { number, entries, sizeBytes } = this.#block;
+    for (const each of [this.#generation, this.#groupsCreated, number, entries, sizeBytes])
+      writer.varint(each);
+    this.#collection.details = writer.take();
+    this.#collection.save();
+  }
+
+  get length(): number {
+    return this.#collection.count;
+  }
+
+  get lastId(): StreamId {
+    return this.#lastId;
+  }
+
+  /** The id must not be below that of an entry. */
+  set lastId(id: StreamId) {
+    this.#lastId = id;
+    if (id >= this.#trimmedId) return;
+    invariant(this.length === 0, 'a stream has entries behind its last id');
+    this.#trimmedId = 0n;
+    this.#generation++;
+    this.#entries = this.#entriesOfGeneration();
+  }
+
+  // Reading entries
+
+  /** Up to `limit` ids from `start` through `end`. */
+  ids(start: StreamId, end: StreamId, limit: number, isReverse = false): StreamId[] {
+    const first = start > this.#trimmedId ? start : this.#trimmedId + 1n;
+    if (first > end) return [];
+    return this.#entries.names(limit, { from: idBytes(first), to: bytesBehind(end), isReverse }).map(idIn);
+  }
+
+  range(start: StreamId, end: StreamId, limit: number, isReverse = false): StreamEntry[] {
+    return this.ids(start, end, limit, isReverse).map((id) => ({ id, fields: this.fieldsOf(id)! }));
+  }
+
+  /** The id of the first entry; 0: there is none. */
+  get firstId(): StreamId {
+    return this.ids(0n, MAX_ID, 1)[0] ?? 0n;
+  }
+
+  /** The id of the last entry; 0: there is none. */
+  get topId(): StreamId {
+    return this.ids(0n, MAX_ID, 1, true)[0] ?? 0n;
+  }
+
+  has(id: StreamId): boolean {
+    return id > this.#trimmedId && this.#entries.has(idBytes(id));
+  }
+
+  /** Undefined: there is no such entry. */
+  fieldsOf(id: StreamId): Buffer[] | undefined {
+    const record = id > this.#trimmedId ? this.#entries.get(idBytes(id)) : undefined;
+    if (record === undefined) return undefined;
+    const reader = new ByteReader(record.value);
+    reader.varint();
+    const fields: Buffer[] = [];
+    while (reader.remainingBytes > 0) fields.push(reader.bytes());
+    return fields;
+  }
+
+  /** Number of entries with a lower id. */
+  countBefore(id: StreamId): number {
+    return id > this.#trimmedId ? this.#entries.rankOf(idBytes(id)) - this.#trimmedCount : 0;
+  }
+
+  /** Trimmed entries that are not removed yet. */
+  get #trimmedCount(): number {
+    return this.#entries.rankOf(bytesBehind(this.#trimmedId));
+  }
+
+  #idAt(rank: number): StreamId {
+    const name = this.#entries.nameAt(this.#trimmedCount + rank);
+    invariant(name !== undefined, 'a stream has fewer entries than its head says');
+    return idIn(name);
+  }
+
+  #blockOf(id: StreamId): number {
+    const record = this.#entries.get(idBytes(id));
+    invariant(record !== undefined, 'the order of a stream has an entry that is not there');
+    return new ByteReader(record.value).varint();
+  }
+
+  /** Blocks from that of the first entry to that of the last one. */
+  get blockCount(): number {
+    return this.length === 0 ? 0 : this.#blockOf(this.topId) - this.#blockOf(this.firstId) + 1;
+  }
+
+  // Changing entries
+
+  /** The id must be greater than the last one. `blockEntries`: the most entries of a block; 0: any number. */
+  add({ id, fields }: StreamEntry, blockEntries = DEFAULT_LIMITS.streamBlockEntries): void {
+    const sizeBytes = fields.reduce((sum, { length }) => sum + length + 1, 0);
+    const isFull =
+      (blockEntries > 0 && this.#block.entries >= blockEntries) ||
+      this.#block.sizeBytes + sizeBytes >= BLOCK_BYTES;
+    if (isFull || this.length === 0) this.#beginBlock();
+    this.#block.entries++;
+    this.#block.sizeBytes += sizeBytes;
+    const writer = new ByteWriter(16 + sizeBytes + 4 * fields.length);
+    writer.varint(this.#block.number);
+    for (const field of fields) writer.bytes(field);
+    this.#entries.put(idBytes(id), writer.take());
+    this.#lastId = id;
+    this.entriesAdded++;
+    this.#collection.count++;
+  }
+
+  #beginBlock(): void {
+    this.#block = { number: this.#block.number + 1, entries: 0, sizeBytes: 0 };
+  }
+
+  /** False: there is no such entry. */
+  remove(id: StreamId): boolean {
+    if (id <= this.#trimmedId || !this.#entries.remove(idBytes(id))) return false;
+    this.#collection.count--;
+    if (id > this.maxDeletedId) this.maxDeletedId = id;
+    return true;
+  }
+
+  /** How many of the first `count` entries fill whole blocks. */
+  inWholeBlocks(count: number): number {
+    if (count === 0 || count === this.length) return count;
+    const kept = this.#idAt(count);
+    const block = this.#blockOf(kept);
+    if (this.#blockOf(this.firstId) === block) return 0;
+    let whole = count;
+    this.#entries.walk((name) => this.#blockOf(idIn(name)) === block && --whole > 0, {
+      to: idBytes(kept),
+      isReverse: true,
+    });
+    return whole;
+  }
+
+  /** Removes the first entries, in a time that does not grow with their number. */
+  trim(count: number): void {
+    if (count === 0) return;
+    const last = this.#idAt(count - 1);
+    this.#entries.discard(bytesBehind(this.#trimmedId), bytesBehind(last));
+    this.#trimmedId = last;
+    this.#collection.count -= count;
+  }
+
+  // Groups
+
+  get #groups(): Section {
+    return this.#collection.section(GROUPS);
+  }
+
+  get groupCount(): number {
+    return this.#groups.size;
+  }
+
+  /** Undefined: there is no such group. */
+  group(name: Buffer): StreamGroup | undefined {
+    return StreamGroup.find(this.#groups, this.#collection.section(OF_GROUPS), name);
+  }
+
+  /** In the order of their names. */
+  groups(): StreamGroup[] {
+    return this.#groups.names().map((name) => this.group(name)!);
+  }
+
+  /** There must be no group of this name. The caller saves the group and the stream. */
+  createGroup(name: Buffer): StreamGroup {
+    return new StreamGroup(this.#groups, this.#collection.section(OF_GROUPS), name, this.#groupsCreated++);
+  }
+}

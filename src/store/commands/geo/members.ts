@@ -1,0 +1,114 @@
+/** GEOADD, GEOPOS, GEOHASH and GEODIST. */
+import { integerText, isWord, SYNTAX_ERROR } from '../../arguments.js';
+import { SortedSet } from '../../collections/sorted-set.js';
+import type { CommandDefinition, KeySpace } from '../../command.js';
+import { ErrorReply, NULL_ARRAY } from '../../reply.js';
+import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
+import { zadd } from '../sorted-set/zadd.js';
+import {
+  cellOf,
+  FINEST_BITS,
+  geohashText,
+  metersBetween,
+  type Place,
+  placeOfScore,
+  scoreOfCell,
+} from './geohash.js';
+import { distanceReply, parsePlace, parseUnit, placeReply } from './words.js';
+
+/** The arguments of the ZADD that does the same. */
+function asScores(args: readonly Buffer[]): Buffer[] | ErrorReply {
+  let at = 1;
+  while (at < args.length && ['NX', 'XX', 'CH'].some((option) => isWord(args[at]!, option))) at++;
+  const words = args.slice(0, at);
+  const has = (option: string): boolean => words.slice(1).some((word) => isWord(word, option));
+  if ((args.length - at) % 3 !== 0 || (has('NX') && has('XX'))) return SYNTAX_ERROR;
+  for (; at < args.length; at += 3) {
+    const place = parsePlace(args[at]!, args[at + 1]!);
+    if (place instanceof ErrorReply) return place;
+    words.push(integerText(scoreOfCell(cellOf(place, FINEST_BITS))), args[at + 2]!);
+  }
+  return words;
+}
+
+export const geoadd: CommandDefinition = {
+  ...ONE_KEY,
+  ...WRITES_COLLECTION,
+  name: 'geoadd',
+  id: 450,
+  arity: -5,
+  flags: ['write', 'denyoom'],
+  category: 'geo',
+  since: '3.2.0',
+  summary: 'Adds members with places on the earth to a sorted set, or moves them.',
+  syntax: 'key [NX|XX] [CH] (longitude latitude member)...',
+  complexity: 'O(log N) for each member, in a set of N members',
+  validate(args) {
+    const words = asScores(args);
+    return words instanceof ErrorReply ? words : zadd.validate?.(words);
+  },
+  execute(context, args) {
+    const words = asScores(args);
+    return words instanceof ErrorReply ? words : zadd.execute(context, words);
+  },
+};
+
+/** Undefined for a member that is not there. */
+function placesOf(keyspace: KeySpace, [key, ...members]: readonly Buffer[]): (Place | undefined)[] {
+  const set = SortedSet.find(keyspace, key!);
+  return members.map((member) => {
+    const score = set?.scoreOf(member);
+    return score === undefined ? undefined : placeOfScore(score);
+  });
+}
+
+const READS_PLACES = {
+  ...ONE_KEY,
+  ...READS_COLLECTION,
+  flags: ['readonly'],
+  category: 'geo',
+  since: '3.2.0',
+  complexity: 'O(1) for each member',
+} as const;
+
+export const geopos: CommandDefinition = {
+  ...READS_PLACES,
+  name: 'geopos',
+  id: 451,
+  arity: -2,
+  summary: 'Returns the longitude and latitude of members.',
+  syntax: 'key [member...]',
+  execute: ({ keyspace }, args) =>
+    placesOf(keyspace, args).map((place) => (place === undefined ? NULL_ARRAY : placeReply(place))),
+};
+
+export const geohash: CommandDefinition = {
+  ...READS_PLACES,
+  name: 'geohash',
+  id: 452,
+  arity: -2,
+  summary: 'Returns the places of members as geohash strings.',
+  syntax: 'key [member...]',
+  execute: ({ keyspace }, args) =>
+    placesOf(keyspace, args).map((place) =>
+      place === undefined ? null : Buffer.from(geohashText(place), 'latin1'),
+    ),
+};
+
+export const geodist: CommandDefinition = {
+  ...READS_PLACES,
+  name: 'geodist',
+  id: 453,
+  arity: -4,
+  summary: 'Returns the distance between two members.',
+  syntax: 'key member1 member2 [M|KM|FT|MI]',
+  execute({ keyspace }, args) {
+    if (args.length > 4) return SYNTAX_ERROR;
+    const unitMeters = args[3] === undefined ? 1 : parseUnit(args[3]);
+    if (unitMeters instanceof ErrorReply) return unitMeters;
+    const [one, other] = placesOf(keyspace, args.slice(0, 3));
+    return one === undefined || other === undefined
+      ? null
+      : distanceReply(metersBetween(one, other) / unitMeters);
+  },
+};

@@ -1,0 +1,149 @@
+/** GEOSEARCH, GEOSEARCHSTORE, and their older forms GEORADIUS and GEORADIUSBYMEMBER. */
+import { SortedSet } from '../../collections/sorted-set.js';
+import type { CommandDefinition, KeySpace } from '../../command.js';
+import type { KeyShape } from '../../command-keys.js';
+import { ErrorReply, type Reply } from '../../reply.js';
+import { ONE_KEY, READS_COLLECTION, TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { type FoundMember, membersWithin } from './area.js';
+import { placeOfScore } from './geohash.js';
+import { parseSearch, type SearchForm, type SearchRequest } from './search-request.js';
+import { distanceReply, placeReply } from './words.js';
+
+const NO_MEMBER = ErrorReply.of('WRONG_ARGUMENTS', 'could not decode requested zset member');
+
+function find(
+  keyspace: KeySpace,
+  { key, centre, extent, flags, count, direction }: SearchRequest,
+): FoundMember[] | ErrorReply {
+  const set = SortedSet.find(keyspace, key);
+  if (set === undefined) return [];
+  let place = centre;
+  if (Buffer.isBuffer(place)) {
+    const score = set.scoreOf(place);
+    if (score === undefined) return NO_MEMBER;
+    place = placeOfScore(score);
+  }
+  const found = membersWithin(set, place, extent, flags.has('ANY') ? count : Number.POSITIVE_INFINITY);
+  if (direction !== 0) found.sort((one, other) => direction * (one.distanceMeters - other.distanceMeters));
+  return found.slice(0, count);
+}
+
+function memberReply(
+  { member, score, place, distanceMeters }: FoundMember,
+  { flags, unitMeters }: SearchRequest,
+): Reply {
+  const details: Reply[] = [];
+  if (flags.has('WITHDIST')) details.push(distanceReply(distanceMeters / unitMeters));
+  if (flags.has('WITHHASH')) details.push(Number.isSafeInteger(score) ? score : BigInt(Math.floor(score)));
+  if (flags.has('WITHCOORD')) details.push(placeReply(place));
+  return details.length === 0 ? member : [member, ...details];
+}
+
+function search(keyspace: KeySpace, form: SearchForm, args: readonly Buffer[]): Reply {
+  const request = parseSearch(form, args);
+  if (request instanceof ErrorReply) return request;
+  const found = find(keyspace, request);
+  if (found instanceof ErrorReply) return found;
+  const { storeAt, storesDistances, unitMeters } = request;
+  if (storeAt === undefined) return found.map((member) => memberReply(member, request));
+  const stored = storesDistances
+    ? found.map(({ member, distanceMeters }) => ({ member, score: distanceMeters / unitMeters }))
+    : found;
+  return SortedSet.store(keyspace, args[storeAt]!, stored);
+}
+
+function keysOf(form: SearchForm, args: readonly Buffer[]): KeyShape {
+  const request = parseSearch(form, args);
+  const storeAt = request instanceof ErrorReply ? undefined : request.storeAt;
+  return storeAt === undefined ? ONE_KEY : { firstKey: 1, lastKey: storeAt + 1, keyStep: storeAt };
+}
+
+const UNIT = '(M|KM|FT|MI)';
+const ORDER = '[ASC|DESC] [COUNT count [ANY]]';
+const DETAILS = '[WITHCOORD] [WITHDIST] [WITHHASH]';
+const AREAS = {
+  place: `longitude latitude radius ${UNIT}`,
+  member: `member radius ${UNIT}`,
+  options: `(FROMMEMBER member|FROMLONLAT longitude latitude) (BYRADIUS radius ${UNIT}|BYBOX width height ${UNIT})`,
+};
+
+function traitsOf(form: SearchForm) {
+  const area = `${AREAS[form.centre]} ${ORDER}`;
+  if (form.destination === undefined)
+    return {
+      ...ONE_KEY,
+      ...READS_COLLECTION,
+      flags: ['readonly'],
+      syntax: `key ${area} ${DETAILS}`,
+    } as const;
+  if (form.destination === 'first')
+    return {
+      ...TWO_KEYS,
+      ...WRITES_COLLECTION,
+      flags: ['write', 'denyoom'],
+      keyAccess: ['write', 'read'],
+      syntax: `destination source ${area} [STOREDIST]`,
+    } as const;
+  return {
+    ...ONE_KEY,
+    ...WRITES_COLLECTION,
+    keysOf: (args: readonly Buffer[]) => keysOf(form, args),
+    flags: ['write', 'denyoom', 'movablekeys'],
+    keyAccess: ['read', 'write'],
+    syntax: `key ${area} ${DETAILS} [STORE key|STOREDIST key]`,
+  } as const;
+}
+
+function searching(
+  form: SearchForm & Required<Pick<CommandDefinition, 'id' | 'arity' | 'since'>>,
+): CommandDefinition {
+  const { name, id, arity, since, centre, destination } = form;
+  const verb =
+    destination === undefined ? 'Returns' : destination === 'first' ? 'Stores' : 'Returns or stores';
+  return {
+    ...traitsOf(form),
+    name,
+    id,
+    arity,
+    since,
+    category: 'geo',
+    summary: `${verb} the members within ${centre === 'options' ? 'a circle or a box' : `a distance of a ${centre}`}.`,
+    complexity: 'O(log N+M log M) for N members, M of which are in or near the area',
+    validate(args) {
+      const request = parseSearch(form, args);
+      return request instanceof ErrorReply ? request : undefined;
+    },
+    execute: ({ keyspace }, args) => search(keyspace, form, args),
+  };
+}
+
+/** In the order of their ids. */
+export const GEO_SEARCHES: readonly CommandDefinition[] = [
+  searching({ name: 'geosearch', id: 454, arity: -7, since: '6.2.0', centre: 'options' }),
+  searching({
+    name: 'geosearchstore',
+    id: 455,
+    arity: -8,
+    since: '6.2.0',
+    centre: 'options',
+    destination: 'first',
+  }),
+  searching({
+    name: 'georadius',
+    id: 456,
+    arity: -6,
+    since: '3.2.0',
+    centre: 'place',
+    destination: 'option',
+  }),
+  searching({ name: 'georadius_ro', id: 457, arity: -6, since: '3.2.10', centre: 'place' }),
+  searching({
+    name: 'georadiusbymember',
+    id: 458,
+    arity: -5,
+    since: '3.2.0',
+    centre: 'member',
+    destination: 'option',
+  }),
+  searching({ name: 'georadiusbymember_ro', id: 459, arity: -5, since: '3.2.10', centre: 'member' }),
+];

@@ -1,0 +1,273 @@
+/**
+ * SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] [STORE destination], and SORT_RO, which has no STORE.
+ *
+ * Patterns name other keys, so they need a bucket whose keys live together, and a user who may read all keys.
+ *
+ * Departures: ALPHA compares bytes, as Redis does in the C locale. Elements with equal weights under ALPHA keep their order.
+ */
+import { LIMITS } from '../../base/limits.js';
+import { clampToSafe, EMPTY, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
+import { Hash } from '../collections/hash.js';
+import { List } from '../collections/list.js';
+import { MemberSet } from '../collections/member-set.js';
+import { Refusal, WRONG_TYPE } from '../collections/refusal.js';
+import { parseScore } from '../collections/scores.js';
+import { SortedSet } from '../collections/sorted-set.js';
+import { typeOfStored, type ValueType } from '../collections/stored-value.js';
+import type { CommandDefinition, KeySpace } from '../command.js';
+import type { KeyShape } from '../command-keys.js';
+import { ErrorReply, type Reply } from '../reply.js';
+import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../shapes.js';
+
+const NO_SCORE = new Refusal(
+  ErrorReply.of('WRONG_ARGUMENTS', "One or more scores can't be converted into double"),
+);
+const TOO_LARGE = new Refusal(
+  ErrorReply.of(
+    'VALUE_TOO_LARGE',
+    `the patterns of a SORT read up to ${LIMITS.maxCombinedBytes} bytes; use LIMIT or fewer patterns`,
+  ),
+);
+/** What a look-up counts against that limit besides its value. */
+const BYTES_OF_LOOK_UP = 128;
+const ITSELF = Buffer.from('#');
+
+interface Sorting {
+  /** Undefined: the elements are their own weights. */
+  by?: Buffer;
+  /** False after a BY pattern without `*`. */
+  isSorted: boolean;
+  offset: number;
+  /** Negative: all. */
+  count: number;
+  readonly gets: Buffer[];
+  isDescending: boolean;
+  isAlpha: boolean;
+  /** Index of the destination. */
+  storeAt?: number;
+}
+
+/** Notes the option at this index, which has a value. Returns the number of its words. */
+function readOption(
+  sorting: Sorting,
+  args: readonly Buffer[],
+  at: number,
+  mayStore: boolean,
+): number | ErrorReply {
+  const [word, value, second] = [args[at]!, args[at + 1], args[at + 2]];
+  if (value === undefined) return SYNTAX_ERROR;
+  if (second !== undefined && isWord(word, 'LIMIT')) {
+    const [offset, count] = [parseInteger(value), parseInteger(second)];
+    if (offset === undefined || count === undefined) return NOT_AN_INTEGER;
+    sorting.offset = Math.max(0, clampToSafe(offset));
+    sorting.count = clampToSafe(count);
+    return 3;
+  }
+  if (mayStore && isWord(word, 'STORE')) sorting.storeAt = at + 1;
+  else if (isWord(word, 'GET')) sorting.gets.push(value);
+  else if (!isWord(word, 'BY')) return SYNTAX_ERROR;
+  else if (value.includes('*')) sorting.by = value;
+  else sorting.isSorted = false;
+  return 2;
+}
+
+function parse(args: readonly Buffer[], mayStore: boolean): Sorting | ErrorReply {
+  const sorting: Sorting = {
+    isSorted: true,
+    offset: 0,
+    count: -1,
+    gets: [],
+    isDescending: false,
+    isAlpha: false,
+  };
+  for (let at = 1; at < args.length; at++) {
+    const word = args[at]!;
+    if (isWord(word, 'ASC') || isWord(word, 'DESC')) sorting.isDescending = isWord(word, 'DESC');
+    else if (isWord(word, 'ALPHA')) sorting.isAlpha = true;
+    else {
+      const words = readOption(sorting, args, at, mayStore);
+      if (words instanceof ErrorReply) return words;
+      at += words - 1;
+    }
+  }
+  return sorting;
+}
+
+function typeOfKey(keyspace: KeySpace, key: Buffer): ValueType | undefined {
+  const record = keyspace.find(key);
+  return record && typeOfStored(record.value);
+}
+
+/** Reads what patterns name: `weight_*` a string, `user_*->age` a field of a hash, `#` the element itself. */
+class Patterns {
+  readonly #keyspace: KeySpace;
+  #readBytes = 0;
+
+  constructor(keyspace: KeySpace) {
+    this.#keyspace = keyspace;
+  }
+
+  /** Null: there is no such value. */
+  valueOf(pattern: Buffer, element: Buffer): Buffer | null {
+    const value = pattern.equals(ITSELF) ? element : this.#lookUp(pattern, element);
+    this.#readBytes += BYTES_OF_LOOK_UP + pattern.length + (value?.length ?? 0);
+    if (this.#readBytes > LIMITS.maxCombinedBytes) throw TOO_LARGE;
+    return value ?? null;
+  }
+
+  #lookUp(pattern: Buffer, element: Buffer): Buffer | undefined {
+    const star = pattern.indexOf('*');
+    if (star < 0 || element.length > LIMITS.maxKeyBytes) return undefined;
+    const arrow = pattern.indexOf('->', star);
+    const hasField = arrow >= 0 && arrow + 2 < pattern.length;
+    const key = Buffer.concat([
+      pattern.subarray(0, star),
+      element,
+      pattern.subarray(star + 1, hasField ? arrow : undefined),
+    ]);
+    const type = key.length > LIMITS.maxKeyBytes ? undefined : typeOfKey(this.#keyspace, key);
+    if (type !== (hasField ? 'hash' : 'string')) return undefined;
+    return (
+      hasField ? Hash.find(this.#keyspace, key)?.get(pattern.subarray(arrow + 2)) : this.#keyspace.get(key)
+    )?.value;
+  }
+}
+
+/** A missing or empty weight is 0, and spaces before a number do not matter. */
+function scoreIn(weight: Buffer | null): number {
+  if (weight === null) return 0;
+  const zero = weight.indexOf(0);
+  const text = weight.toString('latin1', 0, zero < 0 ? undefined : zero);
+  const score = text === '' ? 0 : parseScore(Buffer.from(text.replace(/^[\t-\r ]+/, ''), 'latin1'));
+  if (score === undefined) throw NO_SCORE;
+  return score;
+}
+
+function sorted(
+  elements: readonly Buffer[],
+  { by, isAlpha, isDescending }: Sorting,
+  patterns: Patterns,
+): Buffer[] {
+  const weighted = elements.map((element) => {
+    const weight = by === undefined ? element : patterns.valueOf(by, element);
+    return { element, weight, score: isAlpha ? 0 : scoreIn(weight) };
+  });
+  const direction = isDescending ? -1 : 1;
+  weighted.sort((one, other) => {
+    if (!isAlpha)
+      return (
+        direction * (one.score === other.score ? one.element.compare(other.element) : one.score - other.score)
+      );
+    if (one.weight !== null && other.weight !== null) return direction * one.weight.compare(other.weight);
+    return direction * (Number(one.weight !== null) - Number(other.weight !== null));
+  });
+  return weighted.map(({ element }) => element);
+}
+
+/** The elements of a list or sorted set within LIMIT, in its own order. No others are read. */
+function inOwnOrder(source: List | SortedSet, { offset, count, isDescending }: Sorting): Buffer[] {
+  const size = source instanceof List ? source.length : source.size;
+  const taken = Math.min(size - offset, count < 0 ? size : count);
+  if (taken <= 0) return [];
+  const first = isDescending ? size - offset - taken : offset;
+  const elements =
+    source instanceof List
+      ? source.range(first, taken)
+      : source.members({ first, end: first + taken }).map(({ member }) => member);
+  return isDescending ? elements.reverse() : elements;
+}
+
+function chosenElements(keyspace: KeySpace, key: Buffer, sorting: Sorting, patterns: Patterns): Buffer[] {
+  const { isSorted, offset, count } = sorting;
+  const type = typeOfKey(keyspace, key);
+  if (type === undefined) return [];
+  let elements: Buffer[];
+  if (type === 'set') {
+    elements = MemberSet.find(keyspace, key)!.all();
+    // A set has no order of its own. It gets that of its bytes, as it does in Redis for STORE and in scripts.
+    if (!isSorted)
+      elements.sort((one, other) => (sorting.isDescending ? other.compare(one) : one.compare(other)));
+  } else if (type === 'list' || type === 'zset') {
+    const source = type === 'list' ? List.find(keyspace, key)! : SortedSet.find(keyspace, key)!;
+    if (!isSorted) return inOwnOrder(source, sorting);
+    elements = source instanceof List ? source.all() : source.all().map(({ member }) => member);
+  } else throw WRONG_TYPE;
+  return (isSorted ? sorted(elements, sorting, patterns) : elements).slice(
+    offset,
+    count < 0 ? undefined : offset + count,
+  );
+}
+
+function run(keyspace: KeySpace, args: readonly Buffer[], sorting: Sorting): Reply {
+  const { by, gets, storeAt } = sorting;
+  if (keyspace.places?.areTogether !== true) {
+    if (by !== undefined) return ErrorReply.of('NOT_SUPPORTED', 'BY option of SORT denied in Cluster mode.');
+    if (gets.some((pattern) => !pattern.equals(ITSELF)))
+      return ErrorReply.of('NOT_SUPPORTED', 'GET option of SORT denied in Cluster mode.');
+  }
+  const patterns = new Patterns(keyspace);
+  const elements = chosenElements(keyspace, args[0]!, sorting, patterns);
+  const values =
+    gets.length === 0
+      ? elements
+      : elements.flatMap((element) => gets.map((pattern) => patterns.valueOf(pattern, element)));
+  if (storeAt === undefined) return values;
+  keyspace.remove(args[storeAt]!);
+  const list = List.open(keyspace, args[storeAt]!);
+  for (const value of values) list.push('right', value ?? EMPTY);
+  list.save();
+  return values.length;
+}
+
+function keysOf(args: readonly Buffer[]): KeyShape {
+  const sorting = parse(args, true);
+  const storeAt = sorting instanceof ErrorReply ? undefined : sorting.storeAt;
+  return storeAt === undefined ? ONE_KEY : { firstKey: 1, lastKey: storeAt + 1, keyStep: storeAt };
+}
+
+function sortingCommand(mayStore: boolean) {
+  return {
+    ...ONE_KEY,
+    arity: -2,
+    category: 'generic',
+    rightsCategories: ['set', 'sortedset', 'list', 'dangerous'],
+    syntax: `key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC|DESC] [ALPHA]${mayStore ? ' [STORE destination]' : ''}`,
+    complexity: 'O(N log N) for N elements',
+    validate(args) {
+      const sorting = parse(args, mayStore);
+      return sorting instanceof ErrorReply ? sorting : undefined;
+    },
+    readsAnyKey(args) {
+      const sorting = parse(args, mayStore);
+      if (sorting instanceof ErrorReply || (sorting.by === undefined && sorting.gets.length === 0))
+        return undefined;
+      return `${sorting.by === undefined ? 'GET' : 'BY'} option of SORT denied due to insufficient ACL permissions.`;
+    },
+    execute({ keyspace }, args) {
+      const sorting = parse(args, mayStore);
+      return sorting instanceof ErrorReply ? sorting : run(keyspace, args, sorting);
+    },
+  } satisfies Partial<CommandDefinition>;
+}
+
+export const sort: CommandDefinition = {
+  ...sortingCommand(true),
+  ...WRITES_COLLECTION,
+  keysOf,
+  name: 'sort',
+  id: 420,
+  flags: ['write', 'denyoom', 'movablekeys'],
+  since: '1.0.0',
+  summary: 'Sorts the elements of a list, set or sorted set, and returns or stores them.',
+  keyAccess: ['read', 'write'],
+};
+
+export const sortRo: CommandDefinition = {
+  ...sortingCommand(false),
+  ...READS_COLLECTION,
+  name: 'sort_ro',
+  id: 421,
+  flags: ['readonly', 'movablekeys'],
+  since: '7.0.0',
+  summary: 'Returns the elements of a list, set or sorted set, sorted.',
+};

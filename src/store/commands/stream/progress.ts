@@ -1,0 +1,50 @@
+/**
+ * How far a group has read in its stream: `entries-read` and `lag` of XINFO. Both follow from counters, as in Redis 7.0, and are unknown where
+ * deleted entries may lie in between.
+ */
+import type { Stream } from '../../collections/stream.js';
+import { type StreamGroup, UNKNOWN } from '../../collections/stream-group.js';
+import type { StreamId } from '../../collections/stream-id.js';
+
+export class Progress {
+  readonly #stream: Stream;
+  readonly #firstId: StreamId;
+  /** True: XDEL has removed an entry behind the first one. */
+  readonly #hasGaps: boolean;
+
+  constructor(stream: Stream) {
+    this.#stream = stream;
+    this.#firstId = stream.firstId;
+    this.#hasGaps = stream.length > 0 && stream.maxDeletedId >= this.#firstId;
+  }
+
+  #hasGapsFrom(id: StreamId): boolean {
+    return this.#hasGaps && this.#stream.maxDeletedId >= id;
+  }
+
+  /** How many entries were added up to this id, or `UNKNOWN`. */
+  addedThrough(id: StreamId): bigint {
+    const { entriesAdded, lastId, length } = this.#stream;
+    if (entriesAdded === 0n) return 0n;
+    if (id > lastId) return UNKNOWN;
+    if (id === lastId || length === 0) return entriesAdded;
+    if (this.#hasGaps || id > this.#firstId) return UNKNOWN;
+    return entriesAdded - BigInt(length) + (id === this.#firstId ? 1n : 0n);
+  }
+
+  /** The group has delivered its next entry. */
+  advance(group: StreamGroup, id: StreamId): void {
+    const isCounted = group.entriesRead !== UNKNOWN && !this.#hasGapsFrom(id);
+    group.entriesRead = isCounted ? group.entriesRead + 1n : this.addedThrough(id);
+    group.lastId = id;
+  }
+
+  /** Entries that the group has not delivered yet; undefined: their number is unknown. */
+  lagOf({ entriesRead, lastId }: StreamGroup): bigint | undefined {
+    const { entriesAdded } = this.#stream;
+    if (entriesAdded === 0n) return 0n;
+    const read =
+      entriesRead !== UNKNOWN && !this.#hasGapsFrom(lastId) ? entriesRead : this.addedThrough(lastId);
+    return read === UNKNOWN ? undefined : entriesAdded - read;
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * The arguments of XREAD and XREADGROUP:
+ *
+ *   [GROUP group consumer] [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]
+ */
+import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { INVALID_ID, isSign, parseId, type StreamId } from '../../collections/stream-id.js';
+import type { KeyShape } from '../../command-keys.js';
+import { ErrorReply } from '../../reply.js';
+import { MOVING_KEYS } from '../../shapes.js';
+import { invalid } from './replies.js';
+
+const NO_TIMEOUT = invalid('timeout is not an integer or out of range');
+const NEGATIVE_TIMEOUT = invalid('timeout is negative');
+const UNBALANCED = invalid(
+  "Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
+);
+const GROUP_IN_XREAD = invalid('The GROUP option is only supported by XREADGROUP. You called XREAD instead.');
+const NOACK_IN_XREAD = invalid('The NOACK option is only supported by XREADGROUP. You called XREAD instead.');
+const GROUP_MISSING = invalid('Missing GROUP option for XREADGROUP');
+const LAST_IN_GROUP = invalid(
+  'The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.',
+);
+const NEW_WITHOUT_GROUP = invalid(
+  'The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
+);
+
+/** Entries behind this id are wanted. `$`: behind the last id of the stream; `>`: behind the last one that the group has delivered. */
+export type ReadId = StreamId | '$' | '>';
+
+interface ReadOptions {
+  /** Undefined: the command does not wait; 0: it waits without a limit. */
+  blockMs: number | undefined;
+  /** The most entries of each stream; infinite without COUNT. */
+  count: number;
+  group: { readonly name: Buffer; readonly consumer: Buffer } | undefined;
+  /** NOACK: delivered entries do not become pending. */
+  skipsPending: boolean;
+}
+
+export interface ReadRequest extends Readonly<ReadOptions> {
+  readonly keys: readonly Buffer[];
+  /** One for each key. */
+  readonly ids: readonly ReadId[];
+  /** Index of the first id among the arguments. */
+  readonly idsAt: number;
+}
+
+/** Notes the option at this index. Returns the number of its words. */
+function readOption(
+  options: ReadOptions,
+  args: readonly Buffer[],
+  at: number,
+  isOfGroup: boolean,
+): number | ErrorReply {
+  const [word, first, second] = [args[at]!, args[at + 1], args[at + 2]];
+  if (first !== undefined && isWord(word, 'BLOCK')) {
+    const blockMs = parseInteger(first);
+    if (blockMs === undefined) return NO_TIMEOUT;
+    if (blockMs < 0) return NEGATIVE_TIMEOUT;
+    options.blockMs = clampToSafe(blockMs);
+    return 2;
+  }
+  if (first !== undefined && isWord(word, 'COUNT')) {
+    const count = parseInteger(first);
+    if (count === undefined) return NOT_AN_INTEGER;
+    options.count = count > 0 ? clampToSafe(count) : Number.POSITIVE_INFINITY;
+    return 2;
+  }
+  if (first !== undefined && second !== undefined && isWord(word, 'GROUP')) {
+    options.group = { name: first, consumer: second };
+    return isOfGroup ? 3 : GROUP_IN_XREAD;
+  }
+  if (!isWord(word, 'NOACK')) return SYNTAX_ERROR;
+  options.skipsPending = true;
+  return isOfGroup ? 1 : NOACK_IN_XREAD;
+}
+
+function parseReadId(word: Buffer, isOfGroup: boolean): ReadId | ErrorReply {
+  if (isSign(word, '$')) return isOfGroup ? LAST_IN_GROUP : '$';
+  if (isSign(word, '>')) return isOfGroup ? '>' : NEW_WITHOUT_GROUP;
+  return parseId(word) ?? INVALID_ID;
+}
+
+/** `isOfGroup`: the command is XREADGROUP. */
+export function parseReadRequest(args: readonly Buffer[], isOfGroup: boolean): ReadRequest | ErrorReply {
+  const options: ReadOptions = {
+    blockMs: undefined,
+    count: Number.POSITIVE_INFINITY,
+    group: undefined,
+    skipsPending: false,
+  };
+  let at = 0;
+  while (at < args.length && !isWord(args[at]!, 'STREAMS')) {
+    const words = readOption(options, args, at, isOfGroup);
+    if (words instanceof ErrorReply) return words;
+    at += words;
+  }
+  const streamWords = args.length - at - 1;
+  if (streamWords <= 0) return SYNTAX_ERROR;
+  if (streamWords % 2 !== 0) return UNBALANCED;
+  if (isOfGroup && options.group === undefined) return GROUP_MISSING;
+  const idsAt = args.length - streamWords / 2;
+  const ids: ReadId[] = [];
+  for (const word of args.slice(idsAt)) {
+    const id = parseReadId(word, isOfGroup);
+    if (id instanceof ErrorReply) return id;
+    ids.push(id);
+  }
+  return { ...options, keys: args.slice(at + 1, idsAt), ids, idsAt };
+}
+
+/** Where the keys are. It skips the options without reading their values, because it is called several times for a request. */
+export function keysOfRead(args: readonly Buffer[]): KeyShape {
+  let at = 0;
+  while (at < args.length && !isWord(args[at]!, 'STREAMS')) {
+    if (isWord(args[at]!, 'GROUP')) at += 3;
+    else at += isWord(args[at]!, 'NOACK') ? 1 : 2;
+  }
+  const count = (args.length - at - 1) / 2;
+  return count > 0 && Number.isInteger(count)
+    ? { firstKey: at + 2, lastKey: at + 1 + count, keyStep: 1 }
+    : MOVING_KEYS;
+}

@@ -1,0 +1,125 @@
+/**
+ * The options of XADD and XTRIM: [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]]
+ *
+ * In the log, `BLOCKS entries` comes first where `stream-node-max-entries` was changed. Clients cannot send that option.
+ */
+import {
+  clampToSafe,
+  integerText,
+  isWord,
+  NOT_AN_INTEGER,
+  parseInteger,
+  SYNTAX_ERROR,
+} from '../../arguments.js';
+import { DEFAULT_LIMITS, type EncodingLimits } from '../../collections/encoding-limits.js';
+import type { Stream } from '../../collections/stream.js';
+import { INVALID_ID, isSign, parseId, type StreamId } from '../../collections/stream-id.js';
+import { ErrorReply } from '../../reply.js';
+import { invalid } from './replies.js';
+
+const TWO_THRESHOLDS = invalid('syntax error, MAXLEN and MINID options at the same time are not compatible');
+const NEGATIVE_LENGTH = invalid('The MAXLEN argument must be >= 0.');
+const NEGATIVE_LIMIT = invalid('The LIMIT argument must be >= 0.');
+const LIMIT_ALONE = invalid('syntax error, LIMIT cannot be used without specifying a trimming strategy');
+const NO_THRESHOLD = invalid('syntax error, XTRIM must be called with a trimming strategy');
+const EXACT_LIMIT = invalid('syntax error, LIMIT cannot be used without the special ~ option');
+
+/** Blocks that an approximate trim removes at most when it has no LIMIT. */
+const DEFAULT_BLOCKS = 100;
+const BLOCKS = Buffer.from('BLOCKS');
+
+type Threshold = { readonly maxLength: number } | { readonly minId: StreamId };
+
+export interface TrimOptions {
+  threshold: Threshold | undefined;
+  isApproximate: boolean;
+  /** 0: any number of entries. */
+  limit: number | undefined;
+  createsStream: boolean;
+  blockEntries: number;
+  /** Index of the first word behind the options. */
+  end: number;
+}
+
+function parseCount(word: Buffer, whenNegative: ErrorReply): number | ErrorReply {
+  const count = parseInteger(word);
+  if (count === undefined) return NOT_AN_INTEGER;
+  return count < 0 ? whenNegative : clampToSafe(count);
+}
+
+function parseThreshold(option: Buffer, word: Buffer): Threshold | ErrorReply {
+  if (isWord(option, 'MINID')) {
+    const minId = parseId(word);
+    return minId === undefined ? INVALID_ID : { minId };
+  }
+  const maxLength = parseCount(word, NEGATIVE_LENGTH);
+  return maxLength instanceof ErrorReply ? maxLength : { maxLength };
+}
+
+export function withLimits(
+  args: readonly Buffer[],
+  { streamBlockEntries }: EncodingLimits,
+): readonly Buffer[] {
+  if (streamBlockEntries === DEFAULT_LIMITS.streamBlockEntries) return args;
+  return [args[0]!, BLOCKS, integerText(streamBlockEntries), ...args.slice(1)];
+}
+
+/** Reads the options behind the key, up to the first word that is none. */
+export function parseOptions(
+  args: readonly Buffer[],
+  isAdding: boolean,
+  isFromLog: boolean,
+): TrimOptions | ErrorReply {
+  const hasBlocks = isFromLog && args[1]!.equals(BLOCKS);
+  const options: TrimOptions = {
+    threshold: undefined,
+    isApproximate: false,
+    limit: undefined,
+    createsStream: true,
+    blockEntries: hasBlocks ? Number(args[2]!.toString('latin1')) : DEFAULT_LIMITS.streamBlockEntries,
+    end: hasBlocks ? 3 : 1,
+  };
+  for (; options.end < args.length; options.end++) {
+    const [word, next] = [args[options.end]!, args[options.end + 1]];
+    if (next !== undefined && (isWord(word, 'MAXLEN') || isWord(word, 'MINID'))) {
+      if (options.threshold !== undefined) return TWO_THRESHOLDS;
+      const hasSign = options.end + 2 < args.length && (isSign(next, '~') || isSign(next, '='));
+      options.isApproximate = hasSign && isSign(next, '~');
+      options.end += hasSign ? 2 : 1;
+      const threshold = parseThreshold(word, args[options.end]!);
+      if (threshold instanceof ErrorReply) return threshold;
+      options.threshold = threshold;
+    } else if (next !== undefined && isWord(word, 'LIMIT')) {
+      const limit = parseCount(next, NEGATIVE_LIMIT);
+      if (limit instanceof ErrorReply) return limit;
+      options.limit = limit;
+      options.end++;
+    } else if (!isAdding) return SYNTAX_ERROR;
+    else if (isWord(word, 'NOMKSTREAM')) options.createsStream = false;
+    else break;
+  }
+  return options;
+}
+
+/** Refuses options that do not go together. */
+export function checkOptions(
+  { threshold, limit, isApproximate }: TrimOptions,
+  isAdding: boolean,
+): ErrorReply | undefined {
+  if (threshold === undefined && (limit ?? 0) > 0) return LIMIT_ALONE;
+  if (threshold === undefined && !isAdding) return NO_THRESHOLD;
+  return limit !== undefined && !isApproximate ? EXACT_LIMIT : undefined;
+}
+
+/** Returns the number of removed entries. */
+export function trim(stream: Stream, options: TrimOptions): number {
+  const { threshold, isApproximate, limit = DEFAULT_BLOCKS * options.blockEntries } = options;
+  if (threshold === undefined) return 0;
+  const excess =
+    'minId' in threshold
+      ? stream.countBefore(threshold.minId)
+      : Math.max(0, stream.length - threshold.maxLength);
+  const count = isApproximate ? stream.inWholeBlocks(limit === 0 ? excess : Math.min(excess, limit)) : excess;
+  stream.trim(count);
+  return count;
+}

@@ -1,0 +1,191 @@
+/**
+ * XINFO STREAM key [FULL [COUNT count]], XINFO GROUPS key, XINFO CONSUMERS key group
+ *
+ * Departure: there is no radix tree. `radix-tree-keys` is the number of blocks (`collections/stream.ts`), and `radix-tree-nodes` one more.
+ */
+import {
+  clampToSafe,
+  isWord,
+  NO_SUCH_KEY,
+  NOT_AN_INTEGER,
+  parseInteger,
+  toInteger,
+} from '../../arguments.js';
+import { Stream } from '../../collections/stream.js';
+import { type StreamGroup, UNKNOWN } from '../../collections/stream-group.js';
+import { idText, MAX_ID } from '../../collections/stream-id.js';
+import type { CommandDefinition, ExecutionContext } from '../../command.js';
+import { isArrayReply, MapReply, type Reply } from '../../reply.js';
+import { READS_COLLECTION } from '../../shapes.js';
+import { Progress } from './progress.js';
+import { entryReply, noGroup } from './replies.js';
+import { withSubcommands, wrongOptions } from './subcommands.js';
+
+/** Entries and pending entries that FULL lists without COUNT. */
+const DEFAULT_COUNT = 10;
+
+type Fields = Readonly<Record<string, Reply>>;
+
+function mapOf(fields: Fields): MapReply {
+  return new MapReply(Object.entries(fields).map(([name, value]) => [Buffer.from(name, 'latin1'), value]));
+}
+
+function positionOf(group: StreamGroup, progress: Progress): Fields {
+  const lag = progress.lagOf(group);
+  return {
+    'last-delivered-id': idText(group.lastId),
+    'entries-read': group.entriesRead === UNKNOWN ? null : toInteger(group.entriesRead),
+    lag: lag === undefined ? null : toInteger(BigInt.asIntN(64, lag)),
+  };
+}
+
+function countersOf(stream: Stream): Fields {
+  const { blockCount } = stream;
+  return {
+    length: stream.length,
+    'radix-tree-keys': blockCount,
+    'radix-tree-nodes': blockCount + 1,
+    'last-generated-id': idText(stream.lastId),
+    'max-deleted-entry-id': idText(stream.maxDeletedId),
+    'entries-added': toInteger(stream.entriesAdded),
+    'recorded-first-entry-id': idText(stream.firstId),
+  };
+}
+
+function fullGroup(group: StreamGroup, progress: Progress, count: number): Reply {
+  return mapOf({
+    name: group.name,
+    ...positionOf(group, progress),
+    'pel-count': group.pendingCount(),
+    pending: group
+      .pendingRange(0n, MAX_ID, count)
+      .map((entry) => [
+        idText(entry.id),
+        group.nameOfOwner(entry),
+        entry.deliveredAtMs,
+        toInteger(entry.deliveries),
+      ]),
+    consumers: group.consumers().map((consumer) =>
+      mapOf({
+        name: consumer.name,
+        'seen-time': consumer.seenAtMs,
+        'pel-count': group.pendingCount(consumer),
+        pending: group
+          .pendingRange(0n, MAX_ID, count, { consumer })
+          .map((entry) => [idText(entry.id), entry.deliveredAtMs, toInteger(entry.deliveries)]),
+      }),
+    ),
+  });
+}
+
+function describeStream({ keyspace }: ExecutionContext, args: readonly Buffer[]): Reply {
+  const stream = Stream.find(keyspace, args[1]!);
+  if (stream === undefined) return NO_SUCH_KEY;
+  const [full, option, word, ...others] = args.slice(2);
+  if (full === undefined)
+    return mapOf({
+      ...countersOf(stream),
+      groups: stream.groupCount,
+      'first-entry': stream.range(0n, MAX_ID, 1).map(entryReply)[0] ?? null,
+      'last-entry': stream.range(0n, MAX_ID, 1, true).map(entryReply)[0] ?? null,
+    });
+  const hasCount =
+    option !== undefined && word !== undefined && isWord(option, 'COUNT') && others.length === 0;
+  if (!isWord(full, 'FULL') || (option !== undefined && !hasCount)) return wrongOptions('XINFO', args);
+  const given = hasCount ? parseInteger(word) : DEFAULT_COUNT;
+  if (given === undefined) return NOT_AN_INTEGER;
+  const count = given < 0 ? DEFAULT_COUNT : clampToSafe(given) || Number.POSITIVE_INFINITY;
+  const progress = new Progress(stream);
+  return mapOf({
+    ...countersOf(stream),
+    entries: stream.range(0n, MAX_ID, count).map(entryReply),
+    groups: stream.groups().map((group) => fullGroup(group, progress, count)),
+  });
+}
+
+function describeGroups({ keyspace }: ExecutionContext, args: readonly Buffer[]): Reply {
+  const stream = Stream.find(keyspace, args[1]!);
+  if (stream === undefined) return NO_SUCH_KEY;
+  const progress = new Progress(stream);
+  return stream.groups().map((group) =>
+    mapOf({
+      name: group.name,
+      consumers: group.consumerCount,
+      pending: group.pendingCount(),
+      ...positionOf(group, progress),
+    }),
+  );
+}
+
+function describeConsumers({ keyspace, nowMs }: ExecutionContext, args: readonly Buffer[]): Reply {
+  const stream = Stream.find(keyspace, args[1]!);
+  if (stream === undefined) return NO_SUCH_KEY;
+  const group = stream.group(args[2]!);
+  if (group === undefined) return noGroup(args[1]!, args[2]!);
+  return group.consumers().map((consumer) =>
+    mapOf({
+      name: consumer.name,
+      pending: group.pendingCount(consumer),
+      idle: Math.max(0, nowMs - consumer.seenAtMs),
+    }),
+  );
+}
+
+/** The reply to FULL, with its times of day on the client's clock. In a pending entry the time is the last item but one. */
+function withTimesBehind(reply: Reply, aheadMs: number, name = ''): Reply {
+  const shifted = (atMs: Reply): Reply => (typeof atMs === 'number' ? atMs - aheadMs : atMs);
+  if (reply instanceof MapReply)
+    return new MapReply(
+      reply.entries.map(([key, value]) => [
+        key,
+        withTimesBehind(value, aheadMs, Buffer.isBuffer(key) ? key.toString('latin1') : ''),
+      ]),
+    );
+  if (name === 'seen-time') return shifted(reply);
+  if (!isArrayReply(reply) || name === 'entries') return reply;
+  return reply.map((item) =>
+    name === 'pending' && isArrayReply(item)
+      ? item.with(-2, shifted(item.at(-2)!))
+      : withTimesBehind(item, aheadMs),
+  );
+}
+
+export const xinfo: CommandDefinition = {
+  ...withSubcommands('xinfo', [
+    {
+      name: 'consumers',
+      arity: 4,
+      usage: '<key> <group>',
+      summary: 'List the consumers of a group.',
+      execute: describeConsumers,
+    },
+    {
+      name: 'groups',
+      arity: 3,
+      usage: '<key>',
+      summary: 'List the groups of a stream.',
+      execute: describeGroups,
+    },
+    {
+      name: 'stream',
+      arity: -3,
+      usage: '<key> [FULL [COUNT <count>]]',
+      summary: 'Describe a stream; with FULL also its entries, groups and consumers.',
+      execute: describeStream,
+    },
+  ]),
+  ...READS_COLLECTION,
+  id: 393,
+  flags: ['readonly'],
+  category: 'stream',
+  since: '5.0.0',
+  summary: 'Describes a stream, its groups or the consumers of a group.',
+  syntax: '(CONSUMERS|GROUPS|STREAM) key [argument...]',
+  complexity: 'O(N) for N groups, consumers or entries that are returned',
+  timedFromArguments: 3,
+  onOtherClock: (args, aheadMs) => ({
+    definition: xinfo,
+    args,
+    restore: (reply) => withTimesBehind(reply, aheadMs),
+  }),
+};

@@ -1,0 +1,126 @@
+/** XACK and XPENDING. */
+import {
+  clampToSafe,
+  integerText,
+  isWord,
+  NOT_AN_INTEGER,
+  parseInteger,
+  SYNTAX_ERROR,
+  toInteger,
+} from '../../arguments.js';
+import { Stream } from '../../collections/stream.js';
+import type { StreamGroup } from '../../collections/stream-group.js';
+import {
+  idText,
+  MAX_ID,
+  parseEnd,
+  parseIds,
+  parseStart,
+  type StreamId,
+} from '../../collections/stream-id.js';
+import type { CommandDefinition } from '../../command.js';
+import { ErrorReply, NULL_ARRAY, type Reply } from '../../reply.js';
+import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
+import { errorIn, noKeyOrGroup } from './replies.js';
+
+export const xack: CommandDefinition = {
+  ...ONE_KEY,
+  ...WRITES_COLLECTION,
+  name: 'xack',
+  id: 389,
+  arity: -4,
+  flags: ['write', 'fast'],
+  category: 'stream',
+  since: '5.0.0',
+  summary: 'Acknowledges pending entries of a group, and returns their number.',
+  syntax: 'key group id...',
+  complexity: 'O(log N) for each id, with N pending entries',
+  execute({ keyspace }, args) {
+    const group = Stream.find(keyspace, args[0]!)?.group(args[1]!);
+    if (group === undefined) return 0;
+    const ids = parseIds(args.slice(2));
+    return ids instanceof ErrorReply ? ids : ids.filter((id) => group.acknowledge(id)).length;
+  },
+};
+
+interface Query {
+  readonly minIdleMs: number;
+  readonly start: StreamId;
+  readonly end: StreamId;
+  readonly count: number;
+  readonly consumerName: Buffer | undefined;
+}
+
+/** Undefined: the summary is wanted. */
+function parse(args: readonly Buffer[]): Query | undefined | ErrorReply {
+  if (args.length === 2) return undefined;
+  if (args.length < 5 || args.length > 8) return SYNTAX_ERROR;
+  const hasIdle = isWord(args[2]!, 'IDLE');
+  const minIdleMs = hasIdle ? parseInteger(args[3]!) : 0;
+  if (minIdleMs === undefined) return NOT_AN_INTEGER;
+  const [startWord, endWord, countWord, consumerName] = args.slice(hasIdle ? 4 : 2);
+  if (countWord === undefined) return SYNTAX_ERROR;
+  const count = parseInteger(countWord);
+  if (count === undefined) return NOT_AN_INTEGER;
+  const start = parseStart(startWord!);
+  if (start instanceof ErrorReply) return start;
+  const end = parseEnd(endWord!);
+  if (end instanceof ErrorReply) return end;
+  return {
+    minIdleMs: clampToSafe(minIdleMs),
+    start,
+    end,
+    count: Math.max(0, clampToSafe(count)),
+    consumerName,
+  };
+}
+
+function summaryOf(group: StreamGroup): Reply {
+  const [first] = group.pendingRange(0n, MAX_ID, 1);
+  if (first === undefined) return [0, null, null, NULL_ARRAY];
+  const owners = group.consumers().flatMap((consumer) => {
+    const count = group.pendingCount(consumer);
+    return count === 0 ? [] : [[consumer.name, integerText(count)]];
+  });
+  return [group.pendingCount(), idText(first.id), idText(group.lastPendingId!), owners];
+}
+
+function listOf(
+  group: StreamGroup,
+  { minIdleMs, start, end, count, consumerName }: Query,
+  nowMs: number,
+): Reply {
+  const consumer = consumerName && group.consumer(consumerName);
+  if (consumerName !== undefined && consumer === undefined) return [];
+  const deliveredByMs = minIdleMs > 0 ? nowMs - minIdleMs : Number.POSITIVE_INFINITY;
+  return group
+    .pendingRange(start, end, count, { consumer, deliveredByMs })
+    .map((entry) => [
+      idText(entry.id),
+      consumerName ?? group.nameOfOwner(entry),
+      Math.max(0, nowMs - entry.deliveredAtMs),
+      toInteger(entry.deliveries),
+    ]);
+}
+
+export const xpending: CommandDefinition = {
+  ...ONE_KEY,
+  ...READS_COLLECTION,
+  name: 'xpending',
+  id: 390,
+  arity: -3,
+  flags: ['readonly'],
+  category: 'stream',
+  since: '5.0.0',
+  summary: 'Returns the entries that consumers of a group have got and not acknowledged.',
+  syntax: 'key group [[IDLE min-idle-time] first-id last-id count [consumer]]',
+  complexity: 'O(N) for N entries that are looked at, or N consumers in the summary',
+  validate: (args) => errorIn(parse(args)),
+  execute({ keyspace, nowMs }, args) {
+    const query = parse(args);
+    if (query instanceof ErrorReply) return query;
+    const group = Stream.find(keyspace, args[0]!)?.group(args[1]!);
+    if (group === undefined) return noKeyOrGroup(args[0]!, args[1]!);
+    return query === undefined ? summaryOf(group) : listOf(group, query, nowMs);
+  },
+};

@@ -1,0 +1,83 @@
+/** XLEN, XRANGE and XREVRANGE. */
+import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { Stream } from '../../collections/stream.js';
+import { parseEnd, parseStart, type StreamId } from '../../collections/stream-id.js';
+import type { CommandDefinition } from '../../command.js';
+import { ErrorReply, NULL_ARRAY } from '../../reply.js';
+import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { entryReply, errorIn } from './replies.js';
+
+export const xlen: CommandDefinition = {
+  ...ONE_KEY,
+  ...READS_COLLECTION,
+  name: 'xlen',
+  id: 382,
+  arity: 2,
+  flags: ['readonly', 'fast'],
+  category: 'stream',
+  since: '5.0.0',
+  summary: 'Returns the number of entries in a stream.',
+  syntax: 'key',
+  complexity: 'O(1)',
+  keyAccess: ['none'],
+  execute: ({ keyspace }, args) => Stream.find(keyspace, args[0]!)?.length ?? 0,
+};
+
+interface Range {
+  readonly start: StreamId;
+  readonly end: StreamId;
+  readonly count: number;
+}
+
+function parse(args: readonly Buffer[], isReverse: boolean): Range | ErrorReply {
+  const start = parseStart(args[isReverse ? 2 : 1]!);
+  if (start instanceof ErrorReply) return start;
+  const end = parseEnd(args[isReverse ? 1 : 2]!);
+  if (end instanceof ErrorReply) return end;
+  let count = Number.POSITIVE_INFINITY;
+  for (let i = 3; i < args.length; i += 2) {
+    if (!isWord(args[i]!, 'COUNT') || i + 1 === args.length) return SYNTAX_ERROR;
+    const given = parseInteger(args[i + 1]!);
+    if (given === undefined) return NOT_AN_INTEGER;
+    count = Math.max(0, clampToSafe(given));
+  }
+  return { start, end, count };
+}
+
+function ranging(
+  isReverse: boolean,
+  details: Pick<CommandDefinition, 'name' | 'id' | 'summary'>,
+): CommandDefinition {
+  return {
+    ...ONE_KEY,
+    ...READS_COLLECTION,
+    ...details,
+    arity: -4,
+    flags: ['readonly'],
+    category: 'stream',
+    since: '5.0.0',
+    syntax: `key ${isReverse ? 'last-id first-id' : 'first-id last-id'} [COUNT count]`,
+    complexity: 'O(log N+M) for N entries, M of which are returned',
+    validate: (args) => errorIn(parse(args, isReverse)),
+    execute({ keyspace }, args) {
+      const range = parse(args, isReverse);
+      if (range instanceof ErrorReply) return range;
+      const stream = Stream.find(keyspace, args[0]!);
+      if (stream === undefined) return [];
+      if (range.count === 0) return NULL_ARRAY;
+      return stream.range(range.start, range.end, range.count, isReverse).map(entryReply);
+    },
+  };
+}
+
+export const xrange = ranging(false, {
+  name: 'xrange',
+  id: 383,
+  summary: 'Returns the entries of a stream from one id to another.',
+});
+
+export const xrevrange = ranging(true, {
+  name: 'xrevrange',
+  id: 384,
+  summary: 'Returns the entries of a stream from one id to another, the last one first.',
+});

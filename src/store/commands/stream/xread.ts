@@ -1,0 +1,38 @@
+/** XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]. `execute` never waits. */
+import { Stream } from '../../collections/stream.js';
+import { MAX_ID } from '../../collections/stream-id.js';
+import type { CommandDefinition } from '../../command.js';
+import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../reply.js';
+import { MOVING_KEYS, READS_COLLECTION } from '../../shapes.js';
+import { keysOfRead, parseReadRequest } from './read-request.js';
+import { entryReply, errorIn } from './replies.js';
+
+export const xread: CommandDefinition = {
+  ...MOVING_KEYS,
+  ...READS_COLLECTION,
+  keysOf: keysOfRead,
+  name: 'xread',
+  id: 386,
+  arity: -4,
+  flags: ['readonly', 'blocking', 'movablekeys'],
+  category: 'stream',
+  rightsCategories: ['blocking'],
+  since: '5.0.0',
+  summary: 'Returns the entries of streams that come after the given ids.',
+  syntax: '[COUNT count] [BLOCK milliseconds] STREAMS key... id...',
+  complexity: 'O(log N+M) for each stream of N entries, M of which are returned',
+  validate: (args) => errorIn(parseReadRequest(args, false)),
+  execute({ keyspace }, args) {
+    const request = parseReadRequest(args, false);
+    if (request instanceof ErrorReply) return request;
+    const found: [Reply, Reply][] = [];
+    for (const [n, key] of request.keys.entries()) {
+      const stream = Stream.find(keyspace, key);
+      const id = request.ids[n];
+      if (stream === undefined || typeof id !== 'bigint') continue;
+      const entries = stream.range(id + 1n, MAX_ID, request.count);
+      if (entries.length > 0) found.push([key, entries.map(entryReply)]);
+    }
+    return found.length === 0 ? NULL_ARRAY : new NestedMapReply(found);
+  },
+};

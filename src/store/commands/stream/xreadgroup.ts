@@ -1,0 +1,96 @@
+/**
+ * XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]
+ *
+ * `execute` never waits. When it answers a null array it has changed nothing: as in Redis 7.0, a consumer is created when it is first served.
+ */
+import { refusalOfNames } from '../../collections/collection.js';
+import { Stream } from '../../collections/stream.js';
+import type { StreamGroup } from '../../collections/stream-group.js';
+import { idText, MAX_ID, type StreamId } from '../../collections/stream-id.js';
+import type { CommandDefinition } from '../../command.js';
+import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../reply.js';
+import { MOVING_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { Progress } from './progress.js';
+import { keysOfRead, parseReadRequest, type ReadRequest } from './read-request.js';
+import { entryReply, noKeyOrGroup } from './replies.js';
+
+/** Delivers entries that no consumer of the group has got yet. Undefined: there are none. */
+function deliverNew(
+  stream: Stream,
+  group: StreamGroup,
+  request: ReadRequest,
+  nowMs: number,
+): Reply[] | undefined {
+  const entries = stream.range(group.lastId + 1n, MAX_ID, request.count);
+  if (entries.length === 0) return undefined;
+  const owner = group.see(request.group!.consumer, nowMs).number;
+  const progress = new Progress(stream);
+  for (const { id } of entries) {
+    progress.advance(group, id);
+    if (!request.skipsPending) group.putPending({ id, owner, deliveredAtMs: nowMs, deliveries: 1n });
+  }
+  group.save();
+  return entries.map(entryReply);
+}
+
+/** Delivers the consumer's pending entries behind an id again. One that the stream has lost comes without fields. */
+function deliverAgain(
+  stream: Stream,
+  group: StreamGroup,
+  request: ReadRequest,
+  nowMs: number,
+  after: StreamId,
+): Reply[] {
+  const consumer = group.see(request.group!.consumer, nowMs);
+  return group.pendingRange(after + 1n, MAX_ID, request.count, { consumer }).map((pending) => {
+    const fields = stream.fieldsOf(pending.id);
+    if (fields !== undefined)
+      group.putPending({ ...pending, deliveredAtMs: nowMs, deliveries: pending.deliveries + 1n });
+    return [idText(pending.id), fields ?? NULL_ARRAY];
+  });
+}
+
+export const xreadgroup: CommandDefinition = {
+  ...MOVING_KEYS,
+  ...WRITES_COLLECTION,
+  keysOf: keysOfRead,
+  name: 'xreadgroup',
+  id: 387,
+  arity: -7,
+  flags: ['write', 'blocking', 'movablekeys'],
+  category: 'stream',
+  rightsCategories: ['blocking'],
+  since: '5.0.0',
+  summary: 'Delivers new or pending entries of streams to a consumer of a group.',
+  syntax: '(GROUP group consumer) [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...',
+  complexity: 'O(M log N) for each stream of N entries, M of which are returned',
+  keyAccess: ['read'],
+  validate(args) {
+    const request = parseReadRequest(args, true);
+    return request instanceof ErrorReply ? request : refusalOfNames([request.group!.consumer]);
+  },
+  execute({ keyspace, nowMs }, args) {
+    const request = parseReadRequest(args, true);
+    if (request instanceof ErrorReply) return request;
+    const { name } = request.group!;
+    const streams: Stream[] = [];
+    for (const key of request.keys) {
+      const stream = Stream.find(keyspace, key);
+      if (stream?.group(name) === undefined)
+        return noKeyOrGroup(key, name, ' in XREADGROUP with GROUP option');
+      streams.push(stream);
+    }
+    const found: [Reply, Reply][] = [];
+    for (const [n, stream] of streams.entries()) {
+      // The group is read again, because a key may be listed twice.
+      const group = stream.group(name)!;
+      const id = request.ids[n];
+      const entries =
+        typeof id === 'bigint'
+          ? deliverAgain(stream, group, request, nowMs, id)
+          : deliverNew(stream, group, request, nowMs);
+      if (entries !== undefined) found.push([request.keys[n]!, entries]);
+    }
+    return found.length === 0 ? NULL_ARRAY : new NestedMapReply(found);
+  },
+};

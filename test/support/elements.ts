@@ -1,0 +1,23 @@
+/** The elements of collections in a state machine under test. */
+import { elementsIdOf } from '../../src/base/key-places.js';
+import { BatchBuilder } from '../../src/store/batch.js';
+import { bytes, command, type TestMachine } from './test-machine.js';
+
+/** Includes invisible elements that are not removed yet. */
+export function elementCount({ engines }: TestMachine, bucketId = 0): number {
+  return engines.engines.get(elementsIdOf(bucketId))?.keyCount() ?? 0;
+}
+
+/** What a leader does from time to time. Returns how many entries it took. */
+export function removeLeftOvers(store: TestMachine): number {
+  for (let entries = 0; ; entries++) {
+    const builder = new BatchBuilder();
+    let found = 0;
+    store.machine.findExpired(0, 1_000_000, store.nowMs, (bucketId, key, version) => {
+      found++;
+      builder.addControl(bucketId, command('quoin.expire'), [key, bytes(version)]);
+    });
+    if (found === 0) return entries;
+    store.apply(builder.take(store.nowMs));
+  }
+}
