@@ -21,14 +21,13 @@ import {
 import { effort } from '../support/effort.js';
 import { type RedisServer, startRedisServer } from '../support/redis-server.js';
 import { RespError, RespSimple, type RespValue } from '../support/resp-client.js';
-import { seededRandom } from '../support/seeded-random.js';
 import { bucketOf, bytes, command, TestMachine, type Word } from '../support/test-machine.js';
 import { HASH_MAKERS, LIST_MAKERS, SET_MAKERS, SORTED_SET_MAKERS } from './differential/collections.js';
 import { GEO_MAKERS, PLACES } from './differential/geo.js';
 import { SORT_MAKERS, SORTED_DATA } from './differential/sort.js';
 import { comparableInfo, STREAM_MAKERS } from './differential/streams.js';
 import { DUMPS, STRING_MAKERS } from './differential/strings.js';
-import { KEYS, type Makers, one } from './differential/words.js';
+import { generator, KEYS, type Makers, one } from './differential/words.js';
 
 let redis: RedisServer;
 
@@ -39,12 +38,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await redis?.stop();
 });
-
-/** Whole numbers below a bound. */
-function generator(seed: number): (bound: number) => number {
-  const random = seededRandom(seed);
-  return (bound) => (random() * 2 ** 32) % bound;
-}
 
 function fromOurs(reply: Reply): unknown {
   if (Buffer.isBuffer(reply)) return `$${reply.toString('latin1')}`;

@@ -1,4 +1,5 @@
 /** Words from which random commands are made: few, so that the commands meet, and many that are not valid. */
+import { seededRandom } from '../../support/seeded-random.js';
 import { bytes, type Word } from '../../support/test-machine.js';
 
 export const KEYS: readonly Buffer[] = [
@@ -93,6 +94,12 @@ export const PATTERNS: readonly Buffer[] = [
 ].map(bytes);
 
 export type Pick = (bound: number) => number;
+
+/** Whole numbers below a bound. */
+export function generator(seed: number): Pick {
+  const random = seededRandom(seed);
+  return (bound) => (random() * 2 ** 32) % bound;
+}
 
 export function one<T>(pick: Pick, from: readonly T[]): T {
   return from[pick(from.length)]!;
