@@ -10,10 +10,12 @@ import { IS_CAMPAIGN } from '../support/effort.js';
 import { elementCount, removeLeftOvers } from '../support/elements.js';
 import { type RedisServer, startRedisServer } from '../support/redis-server.js';
 import {
+  bucketOf,
   bytes,
   command,
   copySlot,
   plain,
+  recordsOf,
   START_MS,
   TestMachine,
   type Word,
@@ -142,6 +144,16 @@ describe('a trim of many entries', () => {
     expect(idsIn(run(other, 'xrange s - + COUNT 1'))).toEqual(['381-0']);
     removeLeftOvers(other);
     expect(elementCount(other)).toBe(20);
+  });
+
+  test('is finished in a bucket where a restore has put the records into another slot', () => {
+    const [store, other] = [storeWith(400), new TestMachine({ buckets: [{ ...bucketOf(0), slot: 1 }] })];
+    run(store, 'xtrim s MAXLEN 20');
+    for (const { bucketId, key, value, expiresAtMs } of recordsOf(store.machine, slotOf(bytes('s'))))
+      other.run('quoin.place', 's', bucketId === 0 ? '' : key.subarray(2), value, expiresAtMs);
+    removeLeftOvers(other);
+    expect(elementCount(other)).toBe(20);
+    expect(idsIn(run(other, 'xrange s - +'))).toHaveLength(20);
   });
 
   test('is undone with a script that is ended by its limits', () => {

@@ -35,7 +35,7 @@ export interface Elements {
    */
   discardRange(slot: number, from: Buffer, to: Buffer, count: number): void;
   /** The ranges of a collection that `discardRange` has not emptied yet, in the order of their beginnings. */
-  discardedRanges(slot: number, id: CollectionId): { readonly from: Buffer; readonly to: Buffer }[];
+  discardedRanges(slot: number, id: CollectionId): KeyRange[];
   /** Has an element with this expiry expired? Elements are there until they are erased. */
   isExpiredAt(expiresAtMs: number): boolean;
   /** Number of keys before this one. */

@@ -25,7 +25,7 @@ export function copyElements(keyspace: KeySpace, head: CollectionHead, newKey: B
   let from = prefix;
   for (const discarded of elements.discardedRanges(slot, head.id)) {
     if (from.compare(discarded.from) < 0) elements.walkKeys(slot, from, discarded.from, false, note);
-    if (from.compare(discarded.to) < 0) from = discarded.to;
+    if (discarded.to !== undefined && from.compare(discarded.to) < 0) from = discarded.to;
   }
   elements.walkKeys(slot, from, rangeOf({ prefix }).to, false, note);
   if (names.length > LIMITS.maxCopiedElements) return TOO_MANY;

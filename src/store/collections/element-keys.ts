@@ -8,11 +8,14 @@
  *
  *   owner     section 0 without a name: the key of the collection, where elements expire by themselves
  *   left over id 0, section 0, with the id of a removed collection as its name: it still has elements, which are invisible.
- *             A longer name is the first key of a removed range, without the slot; the value is then the key behind that range
+ *             With a section and a name behind the id, a range of elements is removed: from there to the section and name in the value
+ *
+ * No name or value has the slot, because a restore may put the records into another one.
  *
  * An id is the version of the command that has created the collection, and a number among those that the same command has created.
  */
 import { slotPrefix } from '../../base/key-places.js';
+import { type KeyRange, rangeOf } from '../../base/key-range.js';
 
 /** 10 bytes. */
 export type CollectionId = Buffer;
@@ -57,8 +60,15 @@ export function collectionOf(elementKey: Buffer): CollectionId {
   return elementKey.subarray(ID_AT, SECTION_AT);
 }
 
-/** Where the removed elements of a note begin; undefined: the key is one of an element. */
-export function leftOverIn(elementKey: Buffer): Buffer | undefined {
+/** The value of a note about the range that ends before this key. */
+export function leftOverEnd(to: Buffer): Buffer {
+  return to.subarray(SECTION_AT);
+}
+
+/** The removed elements that a note names; undefined: the record is an element. */
+export function leftOverIn(elementKey: Buffer, value: Buffer): KeyRange | undefined {
   if (!collectionOf(elementKey).equals(LEFT_OVER)) return undefined;
-  return Buffer.concat([elementKey.subarray(0, ID_AT), elementKey.subarray(NAME_AT)]);
+  const from = Buffer.concat([elementKey.subarray(0, ID_AT), elementKey.subarray(NAME_AT)]);
+  if (value.length === 0) return rangeOf({ prefix: from });
+  return { from, to: Buffer.concat([from.subarray(0, SECTION_AT), value]) };
 }

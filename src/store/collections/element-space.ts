@@ -23,6 +23,7 @@ import {
   type CollectionId,
   collectionOf,
   collectionPrefix,
+  leftOverEnd,
   leftOverIn,
   leftOverKey,
   newCollectionId,
@@ -147,22 +148,21 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
   }
 
   discardRange(slot: number, from: Buffer, to: Buffer, count: number): void {
-    if (count > FEW_OF_RANGE) this.#leaveOver(from, to, count);
+    if (count > FEW_OF_RANGE) this.#leaveOver(from, leftOverEnd(to), count);
     else for (const key of this.#keysIn(slot, { from, to }, count)) this.erase(key);
   }
 
-  discardedRanges(slot: number, id: CollectionId): { readonly from: Buffer; readonly to: Buffer }[] {
+  discardedRanges(slot: number, id: CollectionId): KeyRange[] {
     const notes = rangeOf({ prefix: leftOverKey(collectionPrefix(slot, id)) });
-    return this.#keysIn(slot, notes, Number.POSITIVE_INFINITY).map((note) => ({
-      from: leftOverIn(note)!,
-      to: this.read(note)!.value,
-    }));
+    return this.#keysIn(slot, notes, Number.POSITIVE_INFINITY).map(
+      (note) => leftOverIn(note, this.read(note)!.value)!,
+    );
   }
 
-  /** An empty `to`: all keys that begin with `from`. */
-  #leaveOver(from: Buffer, to: Buffer, count: number): void {
+  /** An empty `end`: all keys that begin with `from`. */
+  #leaveOver(from: Buffer, end: Buffer, count: number): void {
     const key = leftOverKey(from);
-    this.write(key, to, Math.max(1, this.nowMs));
+    this.write(key, end, Math.max(1, this.nowMs));
     this.#leftOverCount += count;
     this.#noteLeftOver(key, this.version);
   }
@@ -179,9 +179,8 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     if (!this.mayWrite(slot)) return false;
     const record = this.engine.get(token, key);
     if (record === undefined || record.version !== version || !this.isExpired(record)) return false;
-    const from = leftOverIn(key);
-    if (from === undefined) return this.#expire(slot, key);
-    const range = record.value.length === 0 ? rangeOf({ prefix: from }) : { from, to: record.value };
+    const range = leftOverIn(key, record.value);
+    if (range === undefined) return this.#expire(slot, key);
     const keys = this.#keysIn(slot, range, SLICE);
     for (const each of keys) this.erase(each);
     this.#leftOverCount = Math.max(0, this.#leftOverCount - keys.length);

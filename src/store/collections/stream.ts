@@ -4,7 +4,7 @@
  *   section 1   generation u32 | id -> block varint | (field bytes | value bytes)*
  *   section 2   name of a group -> its state
  *   section 3   number of a group u32 | ... -> its consumers and pending entries
- *   details     last id | greatest deleted id | last trimmed id | entries added u64
+ *   details     last id | greatest deleted id | last trimmed id | entries added i64
  *               | generation, groups created, last block, its entries, its bytes: varints
  *
  * A trim moves the last trimmed id, and discards the entries up to it. When XSETID makes such ids usable again, a new *generation* begins.

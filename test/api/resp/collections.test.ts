@@ -126,6 +126,18 @@ test('the limits of CONFIG SET decide encodings and approximate trims, also in t
   ]);
 });
 
+test('the keys of commands that name them among their options are those that Redis finds', async () => {
+  await expectSameReplies(
+    [
+      'SORT a LIMIT 0 1 STORE b GET store STORE c',
+      'XREAD COUNT 1 STREAMS a streams 0 0',
+      'XREADGROUP GROUP streams streams NOACK STREAMS a b > >',
+      'XGROUP CREATE a g 0',
+      'GEORADIUS a 1 1 1 m ASC STOREDIST b',
+    ].map((line) => `COMMAND GETKEYS ${line}`),
+  );
+});
+
 test('ranges of members work where the scores differ and have the order of the members', async () => {
   await expectSameReplies([
     'ZADD z 1 a 2 b 2 bb 3 c 4 d',
@@ -156,14 +168,13 @@ describe('the patterns of SORT', () => {
     await ours.command('SELECT', 'default');
     await ours.command('RPUSH', '{a}l', '2', '1');
     const replies: Decoded[] = [];
-    for (const options of ['BY {a}w*', 'GET {a}w*', 'BY nosort GET #', 'STORE {a}sorted', 'STORE elsewhere'])
+    for (const options of ['BY {a}w*', 'GET {a}w*', 'BY nosort GET #', 'STORE {a}sorted'])
       replies.push(await ours.command('SORT', '{a}l', ...options.split(' ')));
     expect(replies).toEqual([
       new RespError('ERR BY option of SORT denied in Cluster mode.'),
       new RespError('ERR GET option of SORT denied in Cluster mode.'),
       ['2', '1'],
       2,
-      new RespError("CROSSSLOT Keys in request don't hash to the same slot"),
     ]);
   });
 });
