@@ -165,6 +165,7 @@ function categoriesOf({
     ...rightsCategories,
     isWrite ? 'write' : 'read',
     flags.includes('fast') ? 'fast' : 'slow',
+    ...(flags.includes('blocking') ? ['blocking'] : []),
     ...(flags.includes('admin') ? ['admin', 'dangerous'] : []),
   ];
 }

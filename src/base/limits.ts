@@ -95,6 +95,10 @@ export const LIMITS = {
   maxCatchingUpWatchers: 64,
   /** Watchers of one node, over all clients; past it OVERLOADED. */
   maxWatchers: 1_000_000,
+  /** Commands that wait at one node, such as BLPOP, with 256 bytes added for each word; past it OVERLOADED. */
+  maxWaitingCommandBytes: 64 * MIB,
+  /** What a connection reads behind a command that waits, in order to notice its end; past it reading stops until the command is over. */
+  maxBytesBehindWait: 256 * KIB,
   /** Client connections of one node. */
   maxConnections: 10_000,
   /** Long words of half-read requests, over all connections; past it a request that needs more fails with OVERLOADED. */

@@ -115,6 +115,9 @@ export const MESSAGE = {
   /** A node that may raise the level asks which release the receiver runs; and the answer. */
   releaseWanted: 56,
   releaseGiven: 57,
+  /** A node whose client waits for elements asks the leader for a place in line; and the leader's notices. */
+  waitRequest: 58,
+  waitNotice: 59,
 } as const;
 
 export type MessageKind = (typeof MESSAGE)[keyof typeof MESSAGE];

@@ -3,6 +3,7 @@
 import type { KnownUsers, UserDescription } from '../access/user.js';
 import { asError, QuoinError } from '../base/errors.js';
 import { placesOf } from '../base/key-places.js';
+import { levelOf } from '../base/levels.js';
 import type {
   BucketChanges,
   BucketSpecification,
@@ -38,6 +39,7 @@ import { notCoordinator, unavailable } from './refusals.js';
 import type { Reports } from './reports.js';
 import { ClientTraffic } from './traffic/client-traffic.js';
 import type { DiskStatus, MemberStatus, NodeCounters, NodeServer } from './types.js';
+import type { RunningWait } from './waits/wait.js';
 import type { Watch } from './watches/watch.js';
 import { keysWrittenSince, type LogPositions, positionsNow, type WrittenKeys } from './written-keys.js';
 
@@ -114,7 +116,7 @@ export class Node implements NodeServer {
   }
 
   submit(request: Request): void {
-    const { router, level } = this.#parts;
+    const { router, level, waits } = this.#parts;
     this.#life.noteActivity();
     const ofBucket = this.traffic.ofBucket(request.bucket.id);
     if (request.definition.isWrite) {
@@ -130,12 +132,24 @@ export class Node implements NodeServer {
       try {
         const { definition, args, completion } = request;
         const refusal = level.isBelowRelease ? refusalAtLevel(definition, args, level.inUse) : undefined;
-        if (refusal === undefined) router.submit(request);
+        if (refusal === undefined)
+          router.submit(waits.comesBefore(request) ? { ...request, ordered: true } : request);
         else completion.complete(refusal);
       } catch (error) {
         this.#life.fail(asError(error));
       }
     }
+  }
+
+  wait(request: Request): RunningWait | undefined {
+    const { waits, level } = this.#parts;
+    // `submit` refuses these.
+    if (this.#life.phase !== 'serving' || !this.#coordinates || levelOf(request.definition) > level.inUse) {
+      this.submit(request);
+      return undefined;
+    }
+    this.#life.noteActivity();
+    return waits.open(request, this);
   }
 
   invite(participant: TurnParticipant): void {

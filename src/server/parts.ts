@@ -59,6 +59,7 @@ import { Reports } from './reports.js';
 import { Router } from './router.js';
 import { Scrubber } from './scrubber.js';
 import type { Starts } from './starts.js';
+import { Waits } from './waits/waits.js';
 import { Watches } from './watches/index.js';
 
 /** How often an idle node ticks the parts that store and replicate data. */
@@ -124,6 +125,7 @@ export class NodeParts {
   readonly reports: Reports;
   readonly clusterLevel: ClusterLevel;
   readonly watches: Watches;
+  readonly waits: Waits;
   readonly continuity: Continuity;
   readonly messages: PeerMessages;
   readonly #timing: LogTiming;
@@ -277,6 +279,7 @@ export class NodeParts {
     this.reports = new Reports(this);
     this.clusterLevel = new ClusterLevel(this, life, cluster);
     this.watches = new Watches(this);
+    this.waits = new Waits(this);
     this.scrubber = new Scrubber({
       clock,
       engines,
@@ -313,6 +316,7 @@ export class NodeParts {
       ...storing,
       this.backups,
       this.watches,
+      this.waits,
       this.topology,
       this.clusterLevel,
       this.failovers,
@@ -322,8 +326,9 @@ export class NodeParts {
       this.conditions,
     ];
     this.#upkeep = new Set<TickedPart>([...replicating, ...storing]);
-    this.#following = [this.links, this.histories, ...this.runtimes, this.leaders, this.channels];
+    this.#following = [this.links, this.histories, ...this.runtimes, this.leaders, this.channels, this.waits];
     this.#requested = [
+      this.waits,
       ...this.runtimes,
       this.backups,
       this.channels,

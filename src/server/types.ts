@@ -29,6 +29,7 @@ import type { RateHistory } from './rates/rate-history.js';
 import type { Measure, MoveProgress, RebalancePlan } from './rebalancing/types.js';
 import type { Reports } from './reports.js';
 import type { ClientTraffic } from './traffic/client-traffic.js';
+import type { RunningWait } from './waits/wait.js';
 import type { Watch } from './watches/watch.js';
 import type { LogPositions, WrittenKeys } from './written-keys.js';
 
@@ -136,6 +137,11 @@ export interface NodeServer {
   obstacles(): readonly Obstacle[];
   /** Executes a command. Never throws. */
   submit(request: Request): void;
+  /**
+   * Like `submit`, but a command that can wait does so. The client's earlier writes must be answered. Returns undefined when the command
+   * does not wait.
+   */
+  wait(request: Request): RunningWait | undefined;
   /**
    * Says that all requests of this turn of the event loop have been submitted, so that they start now and not in the next turn.
    * This call is optional.

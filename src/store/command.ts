@@ -16,6 +16,7 @@ import type { ErrorReply, Reply } from './reply.js';
 import type { Scripts } from './scripts/scripts.js';
 import type { BucketDescription } from './types.js';
 import type { UndoList } from './undo-list.js';
+import type { Waiting } from './waiting.js';
 
 /** When and how often a key was used, according to the answering node. */
 export interface KeyUse {
@@ -239,6 +240,8 @@ export interface CommandDefinition {
   readonly onOtherClock?: (args: readonly Buffer[], aheadMs: number) => TranslatedCommand | undefined;
   /** Such a command with fewer arguments than this has no time of day, because it lacks the options with one. Default: 0. */
   readonly timedFromArguments?: number;
+  /** For commands that can wait: what they wait for; undefined: with these arguments they do not. */
+  readonly waitingOf?: (args: readonly Buffer[]) => Waiting | undefined;
   /** `args`: the words after the name. */
   readonly execute: (context: ExecutionContext, args: readonly Buffer[]) => Reply;
 }

@@ -262,6 +262,7 @@ export class BucketKeySpace implements KeySpace {
     if (expiresAtMs !== 0) this.noteExpiry();
     const token = this.tokenOf(key);
     this.changedAt = this.version;
+    this.#feed.listener?.keyChanged(token);
     this.#noteReplaced(token, key, value.length);
     if (this.#copies.isTaking) {
       this.#copies.changing(this.bucket.id, token, key, this.engine);
@@ -338,6 +339,7 @@ export class BucketKeySpace implements KeySpace {
 
   #removeRecord(token: number, key: Buffer): boolean {
     this.changedAt = this.version;
+    this.#feed.listener?.keyChanged(token);
     this.#noteReplaced(token, key, 0);
     if (this.#copies.isTaking) {
       this.#copies.changing(this.bucket.id, token, key, this.engine);

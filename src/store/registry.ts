@@ -86,12 +86,15 @@ import { setrange } from './commands/setrange.js';
 import { sort, sortRo } from './commands/sort.js';
 import { SORTED_SET_COMMANDS } from './commands/sorted-set/index.js';
 import { STREAM_COMMANDS } from './commands/stream/index.js';
+import { quoinStreamEnds } from './commands/stream/waiting.js';
+import { quoinWokenRead } from './commands/stream/xreadgroup.js';
 import { strlen } from './commands/strlen.js';
 import { substr } from './commands/substr.js';
 import { touch } from './commands/touch.js';
 import { ttl } from './commands/ttl.js';
 import { type } from './commands/type.js';
 import { unlink } from './commands/unlink.js';
+import { WAITING_POPS } from './commands/waiting-pops.js';
 
 /** In the order of their ids. */
 export const ALL_COMMANDS: readonly CommandDefinition[] = [
@@ -182,6 +185,9 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   ...STREAM_COMMANDS,
   sort,
   sortRo,
+  ...WAITING_POPS,
+  quoinStreamEnds,
+  quoinWokenRead,
   ...GEO_COMMANDS,
 ];
 

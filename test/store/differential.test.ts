@@ -27,6 +27,8 @@ import { GEO_MAKERS, PLACES } from './differential/geo.js';
 import { SORT_MAKERS, SORTED_DATA } from './differential/sort.js';
 import { comparableInfo, STREAM_MAKERS } from './differential/streams.js';
 import { DUMPS, STRING_MAKERS } from './differential/strings.js';
+
+import { WAITING_MAKERS } from './differential/waiting.js';
 import { generator, KEYS, type Makers, one } from './differential/words.js';
 
 let redis: RedisServer;
@@ -118,7 +120,7 @@ function expectSame(name: string, words: readonly Word[], ours: unknown, theirs:
 }
 
 /** Commands that Redis 7.0 has too. */
-const COMMON_COMMANDS = ALL_COMMANDS.filter(
+const DATA_COMMANDS = ALL_COMMANDS.filter(
   ({ internal, name, since = '' }) => internal !== true && !name.startsWith('quoin.') && since < '7.1',
 );
 const ALL_MAKERS: Makers = {
@@ -130,11 +132,8 @@ const ALL_MAKERS: Makers = {
   ...STREAM_MAKERS,
   ...SORT_MAKERS,
   ...GEO_MAKERS,
+  ...WAITING_MAKERS,
 };
-/** Without those that can only wait: Redis would not answer them. */
-const DATA_COMMANDS = COMMON_COMMANDS.filter(
-  ({ name, flags }) => !flags.includes('blocking') || Object.hasOwn(ALL_MAKERS, name),
-);
 /** Any keys can be used together. */
 const LIKE_ONE_REDIS = { ...bucketOf(0), slot: 5 };
 /** What concerns keys of any type. */
@@ -168,6 +167,18 @@ async function fill(machine: TestMachine): Promise<void> {
       await store(name, ...words);
 }
 
+/** Redis runs the pops that wait inside MULTI, where they do not. */
+async function callRedis(name: string, words: readonly Word[]): Promise<RespValue> {
+  const { client } = redis;
+  if (!Object.hasOwn(WAITING_MAKERS, name)) return await client.call(name, ...words);
+  const [, queued, replies] = await Promise.all([
+    client.call('MULTI'),
+    client.call(name, ...words),
+    client.call('EXEC'),
+  ]);
+  return Array.isArray(replies) ? (replies as readonly RespValue[])[0]! : queued;
+}
+
 async function compareRun(seed: number, steps: number, commands = DATA_COMMANDS): Promise<number> {
   const pick = generator(seed);
   const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
@@ -189,7 +200,7 @@ async function compareRun(seed: number, steps: number, commands = DATA_COMMANDS)
     // SORT of Redis 7.0 takes an `errno` that an earlier command has left for its own. Reading a score resets it.
     if (Object.hasOwn(SORT_MAKERS, name)) await redis.client.call('ZADD', 'no such key', 'XX', '1.5', 'm');
     machine.nowMs = Date.now();
-    const theirs = fromRedis(await redis.client.call(name, ...words));
+    const theirs = fromRedis(await callRedis(name, words));
     const ours = fromOurs(machine.run(name, ...words));
     if (name === 'dump') {
       // The same value has several forms.
@@ -198,7 +209,11 @@ async function compareRun(seed: number, steps: number, commands = DATA_COMMANDS)
         if (typeof form === 'string') DUMPS.push(Buffer.from(form.slice(1), 'latin1'));
     } else if (name === 'xinfo' || name === 'xpending')
       expectSame(name, words, comparableInfo(ours, machine.nowMs), comparableInfo(theirs, machine.nowMs));
-    else if (Object.hasOwn(SORTED_SET_MAKERS, name) || Object.hasOwn(GEO_MAKERS, name))
+    else if (
+      Object.hasOwn(SORTED_SET_MAKERS, name) ||
+      Object.hasOwn(GEO_MAKERS, name) ||
+      name.startsWith('bz')
+    )
       expectSame(name, words, withShortScores(ours), withShortScores(theirs));
     else expectSame(name, words, ours, theirs);
     if (FLUSHES.has(name)) await fill(machine);
@@ -225,6 +240,7 @@ describe('a real redis-server and the state machine', () => {
   test.each([
     ['streams', STREAM_MAKERS, ['xadd', 'xadd', 'xreadgroup'], ['dump', 'restore', 'copy', 'rename', 'type']],
     ['SORT', SORT_MAKERS, [], ['lrange', 'exists']],
+    ['pops that wait', WAITING_MAKERS, ['rpush', 'zadd'], ['del']],
     ['places', GEO_MAKERS, ['geoadd'], []],
   ])('answer alike about %s', async (_subject, makers, frequent, others) => {
     const commands = [...Object.keys(makers), ...frequent, ...others].map(command);
@@ -286,12 +302,15 @@ describe('a real redis-server and the state machine', () => {
       definition.lastKey,
       definition.keyStep,
     ];
-    for (const definition of COMMON_COMMANDS) {
+    for (const definition of DATA_COMMANDS) {
       // A container in Redis: its subcommands have keys and flags of their own.
       if (definition.subcommands !== undefined) continue;
       const info = fromRedis(await redis.client.call('COMMAND', 'INFO', definition.name)) as unknown[][];
       const [name, arity, flags, ...positions] = info[0]!.slice(0, 6);
-      expect(described(definition)).toEqual([name, arity, [...(flags as string[])].sort(), ...positions]);
+      // Scripts can call the pops that wait, as in later versions of Redis.
+      const isPop = Object.hasOwn(WAITING_MAKERS, definition.name);
+      const shared = (flags as string[]).filter((flag) => !isPop || flag !== '+noscript');
+      expect(described(definition)).toEqual([name, arity, shared.sort(), ...positions]);
     }
   });
 

@@ -510,6 +510,11 @@ export class FakeNode implements NodeServer {
     return this.store.changes.watched(bucket.id).open(prefix.toString('latin1'), after, onEvents);
   }
 
+  /** No command waits here. */
+  wait(request: Request): undefined {
+    this.submit(request);
+  }
+
   invite(): void {}
 
   watchTicks(): void {}

@@ -27,6 +27,7 @@ export function describeClient(client: ClientSession): string {
   let flags = client.isSubscriber ? 'P' : '';
   if (client.tracking !== undefined) flags += client.tracking.mode.isBroadcast ? 'tB' : 't';
   if (transaction !== undefined) flags += 'x';
+  if (client.wait?.isBlocked === true) flags += 'b';
   if (client.readConsistency !== 'linearizable') flags += 'r';
   if (client.noEvict) flags += 'e';
   if (client.noTouch) flags += 'T';

@@ -15,6 +15,7 @@
  * - replies are sent in the order of their requests, each in the protocol version that was in use when its request was read;
  * - reading stops while the unanswered requests, their bytes or the unsent replies are at their limit;
  * - after a command that replies by a Promise nothing is read until the Promise has settled;
+ * - a command that can wait begins after the earlier writes, and later commands begin after it (`client-wait.ts`);
  * - in an eventual bucket a write waits for earlier reads of its keys, and so does all behind it (`unanswered-reads.ts`);
  * - a message is published after the earlier writes, which its receivers may want to read.
  */
@@ -23,7 +24,7 @@ import type { Socket } from 'node:net';
 import { formatAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
 import { DEFAULT_ENGINE } from '../../engine/engines.js';
-import type { ReadConsistency } from '../../replication/request.js';
+import type { Completion, ReadConsistency, Request } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { firstKeyIn } from '../../store/command-keys.js';
 import { levelTooLow } from '../../store/command-levels.js';
@@ -33,6 +34,7 @@ import type { BucketDescription } from '../../store/types.js';
 import type { ConnectionEnds } from '../connection-places.js';
 import { closeLingering } from '../lingering-close.js';
 import { isForeignProtocol, queueCommand, refusalOfCall } from './admission.js';
+import { ClientWait } from './client-wait.js';
 import type { CommandEntry } from './command-entry.js';
 import { ANSWERED, PipelinedReply, runConnectionCommand } from './connection-command.js';
 import { transactionDiscarded, unknownCommand } from './messages.js';
@@ -78,10 +80,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   #awaitsReply = false;
   /** The parser holds a command that waits for the end of CLIENT PAUSE. */
   #isPostponed = false;
-  /** The parser holds a write that waits for earlier reads of its keys, or a message that waits for earlier writes. */
+  /** The parser holds a write that waits for earlier reads of its keys, or a command that waits for earlier writes. */
   #behindOthers: CommandEntry | undefined;
   #isReading = false;
-  /** A command or bytes that have arrived must wait. The socket is paused. */
+  /** A command or bytes that have arrived must wait. The socket is paused, unless a waiting command keeps the bytes. */
   #isWaiting = false;
   #isPaused = false;
   #inputEnded = false;
@@ -128,8 +130,14 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     // The last request has been read.
     if (this.#closing) return;
     this.session.lastActiveMs = performance.now();
-    this.#parser.feed(chunk);
+    if (this.session.wait === undefined) this.#parser.feed(chunk);
+    else this.session.wait.hold(chunk);
     this.#readRequests();
+  }
+
+  /** True: the last command must have its reply before the next one is read. */
+  get #isHeldUp(): boolean {
+    return this.#awaitsReply || this.session.wait !== undefined;
   }
 
   /** Reads and carries out requests until the bytes end or something must be awaited. */
@@ -142,14 +150,15 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.#turnStartedAtMs = performance.now();
     this.#refreshBucket();
     while (!this.#closing && !this.#isWaiting) {
-      if (this.#awaitsReply || !this.#replies.hasRoom(this.#socket.writableLength)) this.#isWaiting = true;
+      if (this.#isHeldUp || !this.#replies.hasRoom(this.#socket.writableLength)) this.#isWaiting = true;
       else if (this.#isPostponed || this.#behindOthers !== undefined)
         this.#isWaiting = !this.#carryOutPostponed();
       else if (!this.#readNext()) break;
     }
     this.#isReading = false;
-    if (this.#isWaiting !== this.#isPaused) {
-      this.#isPaused = this.#isWaiting;
+    const mustPause = this.#isWaiting && this.session.wait?.hasRoom !== true;
+    if (mustPause !== this.#isPaused) {
+      this.#isPaused = mustPause;
       if (this.#isPaused) this.#socket.pause();
       else this.#socket.resume();
     }
@@ -249,7 +258,31 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       if (definition.isWrite) session.tracking?.forget(undefined);
       return;
     }
-    this.submit(entry, definition, this.#server.settings.argumentsFor(definition, args), undefined);
+    if (definition.waitingOf?.(args) === undefined)
+      this.submit(entry, definition, this.#server.settings.argumentsFor(definition, args), undefined);
+    else if (this.pendingWrites > 0) this.#behindOthers = entry;
+    else this.#wait(entry, definition, args);
+  }
+
+  #wait(entry: CommandEntry, definition: CommandDefinition, args: readonly Buffer[]): void {
+    const { session } = this;
+    const { isWrite } = definition;
+    const pending = new PendingReply(
+      this,
+      entry,
+      args,
+      this.#turnStartedAtMs,
+      this.#parser.requestBytes,
+      isWrite,
+    );
+    this.#replies.append(pending);
+    session.tracking?.submitted(session.bucket, definition, args);
+    const wait = new ClientWait(pending, this.#parser);
+    const request = this.#requestOf(definition, args, 'linearizable', wait);
+    if (isWrite) this.pendingWrites++;
+    session.wait = wait;
+    wait.running = this.#server.node.wait(request);
+    if (this.#inputEnded) wait.inputEnded();
   }
 
   submit(
@@ -444,6 +477,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     // Not when this side has ended first: the client's system answers that by itself.
     if (!this.#closing) this.session.heldLocks?.giveBack();
     this.#inputEnded = true;
+    this.session.wait?.inputEnded();
     this.#endWhenDone();
   }
 
@@ -461,6 +495,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     if (this.#closed) return;
     this.#loop.readArrived();
     this.#closed = true;
+    this.session.wait?.end();
     this.#replies.clear();
     this.#parser.release();
     this.session.transaction = undefined;
@@ -476,6 +511,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
 
   destroy(): void {
     this.#closing = true;
+    this.session.wait?.end();
     this.#socket.destroy();
   }
 
@@ -493,6 +529,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.#isWaiting = false;
     this.#closing = true;
     this.#socket.pause();
+    this.session.wait?.end();
     this.#endWhenDone();
   }
 
@@ -511,21 +548,30 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     args: readonly Buffer[],
     consistency: ReadConsistency = 'linearizable',
   ): Promise<Reply> {
-    const { session } = this;
     return new Promise((resolve) => {
-      this.#server.node.submit({
-        definition,
-        bucket: session.bucket,
-        args,
-        completion: { complete: resolve },
-        consistency,
-        ordered: this.pendingWrites > 0,
-        followsLarge: this.pendingLarge > 0,
-        session: undefined,
-        quorum: session.quorum,
-        groups: definition.scope === 'keys' ? undefined : groupsSeenBy(session, definition, this.#server),
-      });
+      this.#server.node.submit(this.#requestOf(definition, args, consistency, { complete: resolve }));
     });
+  }
+
+  #requestOf(
+    definition: CommandDefinition,
+    args: readonly Buffer[],
+    consistency: ReadConsistency,
+    completion: Completion,
+  ): Request {
+    const { session } = this;
+    return {
+      definition,
+      bucket: session.bucket,
+      args,
+      completion,
+      consistency,
+      ordered: this.pendingWrites > 0,
+      followsLarge: this.pendingLarge > 0,
+      session: undefined,
+      quorum: session.quorum,
+      groups: definition.scope === 'keys' ? undefined : groupsSeenBy(session, definition, this.#server),
+    };
   }
 }
 

@@ -65,7 +65,7 @@ function clients(server: ServerState): InfoSection {
       ['connected_clients', all.length],
       ['maxclients', server.limits.maxConnections],
       ['client_recent_max_output_buffer', Math.max(0, ...all.map((one) => one.link.unsentBytes))],
-      ['blocked_clients', server.pause.postponed.size],
+      ['blocked_clients', server.pause.postponed.size + all.filter((one) => one.wait?.isBlocked).length],
       ['clients_in_transactions', all.filter((one) => one.transaction !== undefined).length],
       ['tracking_clients', server.tracking.clientCount],
       ['clients_watching', all.filter((one) => one.watched.size > 0).length],

@@ -156,6 +156,11 @@ export class RequestParser {
     }
   }
 
+  /** Bytes that were fed and not read yet. */
+  get unreadBytes(): number {
+    return this.#end - this.#position;
+  }
+
   /** True while a request is incomplete. */
   get midRequest(): boolean {
     return this.#inRequest || this.#position < this.#end;

@@ -41,7 +41,7 @@ export class PendingReply implements Completion {
   readonly entry: CommandEntry | undefined;
   /** The words after the name, for the slow log. */
   readonly args: readonly Buffer[];
-  readonly startedAtMs: number;
+  startedAtMs: number;
   readonly sizeBytes: number;
   readonly isWrite: boolean;
   next: PendingReply | undefined = undefined;

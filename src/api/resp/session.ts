@@ -7,6 +7,7 @@ import type { PushReply, Reply } from '../../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../../store/types.js';
 import type { Account } from '../access/access-control.js';
 import type { ConnectionEnds } from '../connection-places.js';
+import type { ClientWait } from './client-wait.js';
 import type { CommandEntry } from './command-entry.js';
 import type { HeldLocks } from './held-locks.js';
 import type { ClientSubscriptions } from './subscriptions.js';
@@ -97,6 +98,8 @@ export class ClientSession {
   readonly watched = new WatchList();
   /** Undefined: the client has never subscribed to anything. */
   subscriptions: ClientSubscriptions | undefined = undefined;
+  /** Undefined: no command of the client waits. */
+  wait: ClientWait | undefined = undefined;
   /** Undefined: the client has never held a lock. */
   heldLocks: HeldLocks | undefined = undefined;
   /** Undefined: the client keeps no keys in its own memory. */

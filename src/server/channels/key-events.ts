@@ -112,13 +112,16 @@ const BY_COMMAND: ReadonlyMap<string, KeyEvent> = new Map<string, KeyEvent>([
 
 const TAKES_ELEMENTS = /^(hdel|srem|spop|[lr]pop|lmpop|lrem|ltrim|zrem.*|zpop.*|zmpop)$/;
 
+/** BLPOP has the events of LPOP, and so on. */
+const WAITS = /^b(?=[lrz])/;
+
 /** The events of a change, in their order. */
 export function eventsOf({ type, commandId, expiresAtMs }: Change): readonly KeyEvent[] {
   if (type === 'expire') return [EXPIRED];
   if (type === 'evict') return [EVICTED];
   const ofStream = STREAM_EVENTS.get(commandId);
   if (ofStream !== undefined) return ofStream.map((name) => ({ name, class: 't' }));
-  const name = commandById(commandId)?.name ?? '';
+  const name = commandById(commandId)?.name.replace(WAITS, '') ?? '';
   const event = BY_COMMAND.get(name);
   if (type === 'delete') {
     if (event === RENAME_TO) return [RENAME_FROM];

@@ -57,12 +57,20 @@ interface HistoryPlace {
   readonly logNumber: number;
 }
 
+/** Is told which keys change, without their values. It needs no history. */
+export interface KeyListener {
+  keyChanged(token: number): void;
+  /** Any key may have changed. */
+  allChanged(): void;
+}
+
 const MOST_TERMS = 1024;
 const MOST_ADOPTIONS = 1024;
 
 export class ChangeFeed {
   /** False: there is no history, so changes need not be noted. */
   isKept = false;
+  listener: KeyListener | undefined;
   readonly #reached: () => number;
   /** Of watched buckets, in memory. */
   readonly #histories = new Map<number, ChangeHistory>();
@@ -112,6 +120,7 @@ export class ChangeFeed {
 
   /** Many keys were removed at once: readers begin again. */
   cleared(bucketId: number): void {
+    this.listener?.allChanged();
     this.#histories.get(bucketId)?.restart(this.#reached());
     this.#stored.get(bucketId)?.restart(this.#reached());
   }
@@ -126,6 +135,7 @@ export class ChangeFeed {
   /** Called before an entry that brings slots raises the version. `giver` is undefined in logs of earlier versions of Quoin. */
   adopted(giver: number | undefined, givenVersion: number): void {
     const version = this.#reached();
+    this.listener?.allChanged();
     if (giver === undefined) this.missed();
     else this.#adoptions.push({ version, giver, givenVersion });
     if (this.#adoptions.length > MOST_ADOPTIONS) this.#adoptionsSince = this.#adoptions.shift()!.version;
@@ -137,6 +147,7 @@ export class ChangeFeed {
     this.#terms = [];
     this.#adoptions = [];
     this.#adoptionsSince = this.#reached();
+    this.listener?.allChanged();
     this.missed();
   }
 

@@ -258,12 +258,14 @@ export const client = container({
       arity: -3,
       since: '5.0.0',
       usage: '<client-id> [TIMEOUT|ERROR]',
-      summary: 'No command blocks in a way that could be ended.',
-      run(_one, args) {
+      summary: 'End the waiting of a client, as by a time-out or with an error.',
+      run(_one, args, server) {
         if (args.length > 2) return SYNTAX_ERROR;
         if (args.length === 2 && !['timeout', 'error'].includes(lower(args[1])))
           return invalidArgument('CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
-        return integer(args[0]) === undefined ? NOT_AN_INTEGER : 0;
+        const id = integer(args[0]);
+        if (id === undefined) return NOT_AN_INTEGER;
+        return server.sessions.get(id)?.wait?.unblock(lower(args[1]) === 'error') === true ? 1 : 0;
       },
     },
     ...trackingSubcommands,

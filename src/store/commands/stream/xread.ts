@@ -6,6 +6,7 @@ import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../reply.
 import { MOVING_KEYS, READS_COLLECTION } from '../../shapes.js';
 import { keysOfRead, parseReadRequest } from './read-request.js';
 import { entryReply, errorIn } from './replies.js';
+import { waitingOfRead } from './waiting.js';
 
 export const xread: CommandDefinition = {
   ...MOVING_KEYS,
@@ -16,12 +17,12 @@ export const xread: CommandDefinition = {
   arity: -4,
   flags: ['readonly', 'blocking', 'movablekeys'],
   category: 'stream',
-  rightsCategories: ['blocking'],
   since: '5.0.0',
   summary: 'Returns the entries of streams that come after the given ids.',
   syntax: '[COUNT count] [BLOCK milliseconds] STREAMS key... id...',
   complexity: 'O(log N+M) for each stream of N entries, M of which are returned',
   validate: (args) => errorIn(parseReadRequest(args, false)),
+  waitingOf: waitingOfRead,
   execute({ keyspace }, args) {
     const request = parseReadRequest(args, false);
     if (request instanceof ErrorReply) return request;

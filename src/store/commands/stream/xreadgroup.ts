@@ -13,6 +13,7 @@ import { MOVING_KEYS, WRITES_COLLECTION } from '../../shapes.js';
 import { Progress } from './progress.js';
 import { keysOfRead, parseReadRequest, type ReadRequest } from './read-request.js';
 import { entryReply, noKeyOrGroup } from './replies.js';
+import { undelivered, waitingOfGroupRead } from './waiting.js';
 
 /** Delivers entries that no consumer of the group has got yet. Undefined: there are none. */
 function deliverNew(
@@ -59,7 +60,6 @@ export const xreadgroup: CommandDefinition = {
   arity: -7,
   flags: ['write', 'blocking', 'movablekeys'],
   category: 'stream',
-  rightsCategories: ['blocking'],
   since: '5.0.0',
   summary: 'Delivers new or pending entries of streams to a consumer of a group.',
   syntax: '(GROUP group consumer) [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...',
@@ -69,6 +69,7 @@ export const xreadgroup: CommandDefinition = {
     const request = parseReadRequest(args, true);
     return request instanceof ErrorReply ? request : refusalOfNames([request.group!.consumer]);
   },
+  waitingOf: (args) => waitingOfGroupRead(args, quoinWokenRead),
   execute({ keyspace, nowMs }, args) {
     const request = parseReadRequest(args, true);
     if (request instanceof ErrorReply) return request;
@@ -92,5 +93,28 @@ export const xreadgroup: CommandDefinition = {
       if (entries !== undefined) found.push([request.keys[n]!, entries]);
     }
     return found.length === 0 ? NULL_ARRAY : new NestedMapReply(found);
+  },
+};
+
+/** XREADGROUP of one stream for a consumer that has waited: Redis has other errors for it when the stream or the group is gone. */
+export const quoinWokenRead: CommandDefinition = {
+  ...MOVING_KEYS,
+  ...WRITES_COLLECTION,
+  keysOf: keysOfRead,
+  name: 'quoin.woken-read',
+  id: 439,
+  arity: xreadgroup.arity,
+  flags: ['write', 'movablekeys'],
+  category: 'stream',
+  summary: 'Delivers new entries of a stream to a consumer that has waited.',
+  internal: true,
+  execute(context, args) {
+    const request = parseReadRequest(args, true);
+    if (request instanceof ErrorReply) return request;
+    const count = undelivered(context.keyspace, request.keys[0]!, request.group!.name);
+    if (count instanceof ErrorReply) return count;
+    // The group runs it as a client's command, whose changes are undone when it meets a damaged record.
+    const { control, bucketId = 0 } = context;
+    return control?.execute(bucketId, xreadgroup.id, args) ?? xreadgroup.execute(context, args);
   },
 };

@@ -1,0 +1,77 @@
+/**
+ * A connection's command that waits (`server/waits`). Later commands wait behind it, but the socket is still read: otherwise the end of the
+ * connection would go unnoticed, and the command would take an element for a client that is gone.
+ */
+import { LIMITS } from '../../base/limits.js';
+import type { Completion } from '../../replication/request.js';
+import type { RunningWait } from '../../server/waits/wait.js';
+import { ErrorReply, NULL_ARRAY, type Reply } from '../../store/reply.js';
+import type { RequestParser } from './parser.js';
+import type { PendingReply } from './pending.js';
+
+/** Memory for a chunk besides its bytes. */
+const CHUNK_BYTES = 128;
+
+const UNBLOCKED = new ErrorReply('WRONG_ARGUMENTS', 'UNBLOCKED client unblocked via CLIENT UNBLOCK');
+/** It is never sent: as in Redis the connection ends without a reply, so that clients repeat the command when they have reconnected. */
+const ENDED = ErrorReply.of('SHUTTING_DOWN', 'the connection has ended');
+
+export class ClientWait implements Completion {
+  /** Undefined: the command does not wait. */
+  running: RunningWait | undefined;
+  readonly #pending: PendingReply;
+  readonly #parser: RequestParser;
+  readonly #chunks: Buffer[] = [];
+  #heldBytes: number;
+
+  constructor(pending: PendingReply, parser: RequestParser) {
+    this.#pending = pending;
+    this.#parser = parser;
+    this.#heldBytes = parser.unreadBytes;
+  }
+
+  get isBlocked(): boolean {
+    return this.running?.isBlocked === true;
+  }
+
+  get hasRoom(): boolean {
+    return this.#heldBytes < LIMITS.maxBytesBehindWait;
+  }
+
+  /** Keeps bytes of later commands. */
+  hold(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+    this.#heldBytes += chunk.length + CHUNK_BYTES;
+  }
+
+  /** CLIENT UNBLOCK. False: the command does not wait. */
+  unblock(isError: boolean): boolean {
+    this.running?.end(isError ? UNBLOCKED : NULL_ARRAY);
+    return this.running !== undefined;
+  }
+
+  /** The client has ended its side. It may still read the reply of a command that need not wait. */
+  inputEnded(): void {
+    this.running?.hurry(ENDED);
+  }
+
+  /** The connection ends. */
+  end(): void {
+    this.running?.end(ENDED);
+  }
+
+  complete(reply: Reply): void {
+    const pending = this.#pending;
+    const { session } = pending.owner;
+    session.wait = undefined;
+    session.lastActiveMs = performance.now();
+    // The time of waiting is not latency.
+    if (this.isBlocked || reply === NULL_ARRAY) pending.startedAtMs = session.lastActiveMs;
+    if (reply === ENDED) {
+      session.link.closeAfterReply();
+      pending.silent = true;
+      pending.closes = true;
+    } else if (this.#chunks.length > 0) this.#parser.feed(Buffer.concat(this.#chunks));
+    pending.complete(reply === ENDED ? NULL_ARRAY : reply);
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * A command of a client of this node that waits for elements. It stands in line at the leader, and runs when it gets a turn, as an
+ * ordinary request: through the log, and once, whichever leader fails meanwhile.
+ *
+ * Invariants:
+ * - one attempt is in flight at most, and none begins after `end`;
+ * - what an attempt has taken is always the reply, even when the wait was ended meanwhile;
+ * - the request is completed once.
+ */
+import type { Timer } from '../../env/env.js';
+import type { NodeId } from '../../protocol/log-core.js';
+import type { Request, Route } from '../../replication/request.js';
+import type { CommandDefinition } from '../../store/command.js';
+import { isArrayReply, NULL_ARRAY, NullArray, type Reply } from '../../store/reply.js';
+import type { Demand, Waiting } from '../../store/waiting.js';
+import type { WaitNotice } from './messages.js';
+import type { Waits } from './waits.js';
+
+/** How often a wait tells the leader that it is still there. */
+export const RENEW_MS = 10_000;
+/** A wait that the leader has not confirmed asks again after this time. */
+const ASK_AGAIN_MS = 300;
+
+/** A waiting command, as the servers for clients see it. */
+export interface RunningWait {
+  /** True once it is in line, or has no leader to ask. */
+  readonly isBlocked: boolean;
+  /** Ends the wait with this reply, unless an attempt in flight gets something. */
+  end(reply: Reply): void;
+  /** Like `end`, but a command that has not blocked yet still gets what is there. */
+  hurry(reply: Reply): void;
+}
+
+/** The leader that keeps a line. */
+export interface Keeper {
+  readonly node: NodeId;
+  readonly logNumber: number;
+}
+
+export class Wait implements RunningWait {
+  readonly number: number;
+  readonly request: Request;
+  readonly slot: number;
+  isBlocked = false;
+  readonly #waits: Waits;
+  readonly #route: Route;
+  #args: readonly Buffer[];
+  #waiting: Waiting;
+  #keeper: Keeper | undefined;
+  /** True until a leader has confirmed that there is nothing. */
+  #isNew = true;
+  #nextJoinMs = 0;
+  #timer: Timer | undefined;
+  #isTimeOver = false;
+  #isTrying = false;
+  /** The reply if the attempt in flight, or the leader's first look, finds nothing. */
+  #lastReply: Reply | undefined;
+  #isDone = false;
+
+  /** `route` takes the attempts. */
+  constructor(waits: Waits, route: Route, number: number, request: Request, slot: number, waiting: Waiting) {
+    this.#waits = waits;
+    this.#route = route;
+    this.number = number;
+    this.request = request;
+    this.slot = slot;
+    this.#args = request.args;
+    this.#waiting = waiting;
+  }
+
+  start(): void {
+    const { timeoutMs, preparation } = this.#waiting;
+    if (timeoutMs > 0) this.#timer = this.#waits.host.clock.setTimer(timeoutMs, () => this.#timeOut());
+    if (preparation === undefined) this.#join();
+    else this.#submit(preparation, this.#args, (reply) => this.#prepared(reply));
+  }
+
+  #prepared(reply: Reply): void {
+    if (!isArrayReply(reply)) {
+      this.#finish(reply);
+      return;
+    }
+    this.#args = reply.filter((word) => Buffer.isBuffer(word));
+    this.#waiting = this.request.definition.waitingOf?.(this.#args) ?? this.#waiting;
+    if (this.#isTimeOver) this.#timeOut();
+    else this.#join();
+  }
+
+  #timeOut(): void {
+    this.#isTimeOver = true;
+    if (this.#isTrying) return;
+    // The time-out may be shorter than the way to the leader.
+    if (this.#isNew) this.#attempt(undefined);
+    else this.#finish(NULL_ARRAY);
+  }
+
+  #join(): void {
+    const waits = this.#waits;
+    const keeper = waits.keeperOf(this);
+    if (!this.isKeptBy(keeper)) this.#leave();
+    this.#keeper = keeper;
+    this.#nextJoinMs = waits.host.clock.monotonicMs() + ASK_AGAIN_MS;
+    if (keeper === undefined) {
+      this.isBlocked = true;
+      return;
+    }
+    const { bucket, definition } = this.request;
+    waits.send(keeper, {
+      kind: 'join',
+      number: this.number,
+      isNew: this.#isNew,
+      bucketId: bucket.id,
+      commandId: definition.id,
+      args: this.#args,
+    });
+  }
+
+  #leave(): void {
+    if (this.#keeper !== undefined) this.#waits.send(this.#keeper, { kind: 'leave', number: this.number });
+  }
+
+  /** Called regularly, and when leaders or the owners of slots have changed. `electedLog` has a new leader, or the same one in a new term. */
+  follow(nowMs: number, electedLog?: number): void {
+    if (this.#isTrying) return;
+    const keeper = this.#waits.keeperOf(this);
+    const isElected = keeper !== undefined && keeper.logNumber === electedLog;
+    if (this.isKeptBy(keeper) && !isElected && nowMs < this.#nextJoinMs) return;
+    if (this.#lastReply === undefined) this.#join();
+    else this.#finish(this.#lastReply);
+  }
+
+  isKeptBy(keeper: Keeper | undefined): boolean {
+    return this.#keeper?.node === keeper?.node && this.#keeper?.logNumber === keeper?.logNumber;
+  }
+
+  notice(notice: WaitNotice): void {
+    if (this.#isTrying) return;
+    if (notice.kind === 'turn') this.#attempt(this.#isNew ? undefined : this.#waiting.demands[notice.demand]);
+    else if (this.#lastReply !== undefined) this.#finish(this.#lastReply);
+    else {
+      this.#isNew = false;
+      this.isBlocked = true;
+      this.#nextJoinMs = this.#waits.host.clock.monotonicMs() + RENEW_MS;
+    }
+  }
+
+  /** Runs the command for the demand that has woken it. Without one it runs as the client has sent it. */
+  #attempt(demand: Demand | undefined): void {
+    const { definition } = this.request;
+    if (demand === undefined) {
+      this.#submit(definition, this.#args, (reply) => this.#attempted(reply));
+      return;
+    }
+    if (definition.isWrite) this.#waits.countWoken(this, 1);
+    this.#submit(this.#waiting.woken ?? definition, demand.args, (reply) => {
+      if (definition.isWrite) this.#waits.countWoken(this, -1);
+      this.#attempted(reply);
+    });
+  }
+
+  #submit(definition: CommandDefinition, args: readonly Buffer[], then: (reply: Reply) => void): void {
+    this.#isTrying = true;
+    const complete = (reply: Reply): void => {
+      this.#isTrying = false;
+      if (!this.#isDone) then(reply);
+    };
+    // A lagging replica would not show what the leader has seen.
+    const consistency = 'linearizable';
+    this.#route.submit({ ...this.request, definition, args, consistency, completion: { complete } });
+  }
+
+  #attempted(reply: Reply): void {
+    if (reply !== null && !(reply instanceof NullArray)) this.#finish(reply);
+    else if (this.#lastReply !== undefined) this.#finish(this.#lastReply);
+    else if (this.#isTimeOver) this.#finish(NULL_ARRAY);
+    else this.#join();
+  }
+
+  end(reply: Reply): void {
+    this.#lastReply = reply;
+    // A read takes nothing, so its attempt need not be awaited.
+    if (!this.#isTrying || !this.request.definition.isWrite) this.#finish(reply);
+  }
+
+  hurry(reply: Reply): void {
+    if (this.isBlocked) this.end(reply);
+    else this.#lastReply = reply;
+  }
+
+  #finish(reply: Reply): void {
+    if (this.#isDone) return;
+    this.#isDone = true;
+    this.#timer?.cancel();
+    this.#leave();
+    this.#waits.forget(this);
+    this.request.completion.complete(reply);
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * Commands that wait for elements (docs/decisions/waiting-outside-the-log.md). The node of the client keeps the command (`wait.ts`), and the
+ * leader of its group keeps the line (`line-keeper.ts`). This part has both for one node, and carries their messages.
+ */
+import { decode, encode } from '../../base/codec.js';
+import { placesOf } from '../../base/key-places.js';
+import { LIMITS } from '../../base/limits.js';
+import { SLOT_COUNT } from '../../base/slots.js';
+import type { KnownMap } from '../../cluster/known-map.js';
+import type { Clock } from '../../env/env.js';
+import { MESSAGE, type MessageKind } from '../../peers/frame.js';
+import type { PeerHub } from '../../peers/peer-hub.js';
+import type { NodeId } from '../../protocol/log-core.js';
+import type { Leaders } from '../../replication/log/leaders.js';
+import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
+import type { Pump, TurnParticipant } from '../../replication/pump.js';
+import type { Request, Route } from '../../replication/request.js';
+import type { MessageReceiver } from '../../replication/runtime.js';
+import { slotOfKeys } from '../../store/command-keys.js';
+import { replicationOf } from '../../store/replication/index.js';
+import { ErrorReply } from '../../store/reply.js';
+import { LineKeeper } from './line-keeper.js';
+import { type WaitNotice, type WaitRequest, waitNotice, waitRequest } from './messages.js';
+import { type Keeper, type RunningWait, Wait } from './wait.js';
+
+/** How often the waits are checked for messages that they have to repeat. */
+const FOLLOW_MS = 100;
+/** Memory for a word of a waiting command besides its bytes, at its node and at the leader. */
+const WORD_BYTES = 256;
+
+const TOO_MANY = ErrorReply.of('OVERLOADED', 'too many commands wait at this node');
+const DROPPED = ErrorReply.of('UNKNOWN_BUCKET', 'the bucket was dropped');
+const STOPPING = ErrorReply.of('SHUTTING_DOWN', 'the node is stopping');
+
+export interface WaitsHost {
+  readonly clock: Clock;
+  readonly self: NodeId;
+  readonly peers: PeerHub;
+  readonly pump: Pump;
+  readonly known: KnownMap;
+  readonly leaders: Leaders;
+  readonly logs: ReplicatedLogs;
+}
+
+function sizeOf({ args }: Request): number {
+  return args.reduce((sum, { length }) => sum + length + WORD_BYTES, 0);
+}
+
+export class Waits implements MessageReceiver, TurnParticipant {
+  readonly messageKinds = [MESSAGE.waitRequest, MESSAGE.waitNotice];
+  readonly host: WaitsHost;
+  readonly #keeper: LineKeeper;
+  /** By number, in the order in which they began. A new leader gets them in this order. */
+  readonly #waits = new Map<number, Wait>();
+  /** Number of woken commands in flight, by bucket and slot. */
+  readonly #woken = new Map<number, number>();
+  #lastNumber = 0;
+  #sizeBytes = 0;
+  #nextFollowMs = 0;
+
+  constructor(host: WaitsHost) {
+    this.host = host;
+    this.#keeper = new LineKeeper(host);
+    host.pump.invite(this);
+    host.leaders.onChange((logNumber) => {
+      // Later, because a wait may end, and the replica is in the middle of its work.
+      if (this.#waits.size > 0) host.clock.defer(() => this.#follow(logNumber));
+    });
+  }
+
+  /** See `NodeServer.wait`. `route` takes the attempts, and commands that cannot wait. */
+  open(asked: Request, route: Route): RunningWait | undefined {
+    const { definition, bucket, completion } = asked;
+    const slot = slotOfKeys(placesOf(bucket), definition, asked.args);
+    // Copies, so that a long wait does not keep all that was read with it in memory.
+    const request = { ...asked, args: asked.args.map((word) => Buffer.from(word)) };
+    const mayWait = slot >= 0 && replicationOf(bucket).linearizable;
+    const waiting = mayWait ? definition.waitingOf?.(request.args) : undefined;
+    if (waiting === undefined) route.submit(asked);
+    else if (this.#sizeBytes + sizeOf(request) > LIMITS.maxWaitingCommandBytes) completion.complete(TOO_MANY);
+    else {
+      const wait = new Wait(this, route, ++this.#lastNumber, request, slot, waiting);
+      this.#waits.set(wait.number, wait);
+      this.#sizeBytes += sizeOf(request);
+      wait.start();
+      return wait;
+    }
+    return undefined;
+  }
+
+  forget({ number, request }: Wait): void {
+    this.#waits.delete(number);
+    this.#sizeBytes -= sizeOf(request);
+  }
+
+  /** Undefined: no leader is known. */
+  keeperOf({ slot, request }: Wait): Keeper | undefined {
+    const { known, logs, leaders } = this.host;
+    const group = known.current?.slotOwners[slot];
+    if (group === undefined) return undefined;
+    const logNumber = logs.logOf(group, request.bucket.replication);
+    const node = leaders.of(logNumber);
+    return node === undefined ? undefined : { node, logNumber };
+  }
+
+  countWoken({ slot, request }: Wait, change: 1 | -1): void {
+    const place = request.bucket.id * SLOT_COUNT + slot;
+    const count = (this.#woken.get(place) ?? 0) + change;
+    if (count === 0) this.#woken.delete(place);
+    else this.#woken.set(place, count);
+  }
+
+  /**
+   * Returns whether a read has to follow woken commands through the log. In Redis a client that has pushed an element sees at once that
+   * a waiting client has taken it.
+   */
+  comesBefore({ definition, bucket, args, consistency }: Request): boolean {
+    if (this.#woken.size === 0 || definition.isWrite) return false;
+    if (consistency !== 'linearizable' || definition.waitingOf !== undefined) return false;
+    const slot = slotOfKeys(placesOf(bucket), definition, args);
+    return slot >= 0 && this.#woken.has(bucket.id * SLOT_COUNT + slot);
+  }
+
+  send({ node, logNumber }: Keeper, request: WaitRequest): void {
+    const { self, peers, pump } = this.host;
+    pump.schedule();
+    if (node === self) {
+      this.#keeper.receive(self, logNumber, request);
+      return;
+    }
+    const bytes = encode(waitRequest, request);
+    if (bytes.length > LIMITS.maxFrameBytes) peers.sendLarge(node, MESSAGE.waitRequest, logNumber, [bytes]);
+    else peers.sendMessage(node, MESSAGE.waitRequest, logNumber, bytes);
+  }
+
+  receive(from: NodeId, kind: MessageKind, logNumber: number, body: Buffer): void {
+    if (kind === MESSAGE.waitNotice) this.#notice({ node: from, logNumber }, decode(waitNotice, body));
+    else this.#keeper.receive(from, logNumber, decode(waitRequest, body));
+    this.host.pump.schedule();
+  }
+
+  #notice(from: Keeper, notice: WaitNotice): void {
+    const wait = this.#waits.get(notice.number);
+    if (wait?.isKeptBy(from) === true) wait.notice(notice);
+    else this.send(from, { kind: 'leave', number: notice.number });
+  }
+
+  beginTurn(): void {}
+
+  endTurn(): void {
+    const { self, peers, pump } = this.host;
+    let hasSent = false;
+    for (const { to, logNumber, notice } of this.#keeper.serve()) {
+      if (to === self) this.#notice({ node: self, logNumber }, notice);
+      else if (peers.sendMessage(to, MESSAGE.waitNotice, logNumber, encode(waitNotice, notice)))
+        hasSent = true;
+    }
+    if (hasSent) pump.schedule();
+  }
+
+  tick(nowMs: number): void {
+    this.#keeper.tick(nowMs);
+    if (nowMs < this.#nextFollowMs) return;
+    this.#nextFollowMs = nowMs + FOLLOW_MS;
+    this.#follow();
+  }
+
+  /** Called with each newer map, in which slots may have other owners. */
+  follow(): void {
+    for (const wait of this.#waits.values())
+      if (!this.host.known.bucketsById.has(wait.request.bucket.id)) wait.end(DROPPED);
+    this.#follow();
+  }
+
+  #follow(electedLog?: number): void {
+    const nowMs = this.host.clock.monotonicMs();
+    for (const wait of this.#waits.values()) wait.follow(nowMs, electedLog);
+  }
+
+  stop(): void {
+    for (const wait of this.#waits.values()) wait.end(STOPPING);
+  }
+}

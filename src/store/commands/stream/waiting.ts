@@ -1,0 +1,99 @@
+/** What XREAD and XREADGROUP wait for with BLOCK (`../../waiting.ts`). */
+import { typeOfStored } from '../../collections/stored-value.js';
+import { Stream } from '../../collections/stream.js';
+import { idText, MAX_ID, type StreamId } from '../../collections/stream-id.js';
+import type { CommandDefinition, KeySpace } from '../../command.js';
+import { ErrorReply } from '../../reply.js';
+import { MOVING_KEYS, READS_COLLECTION } from '../../shapes.js';
+import type { Demand, Waiting } from '../../waiting.js';
+import { keysOfRead, parseReadRequest, type ReadRequest } from './read-request.js';
+
+const STREAM_GONE = new ErrorReply('WRONG_ARGUMENTS', 'UNBLOCKED the stream key no longer exists');
+const GROUP_GONE = new ErrorReply(
+  'WRONG_ARGUMENTS',
+  'NOGROUP the consumer group this client was blocked on no longer exists',
+);
+
+/** Replies with the arguments of an XREAD in which each `$` is replaced by the last id of its stream, so that it stays the same while the client waits. */
+export const quoinStreamEnds: CommandDefinition = {
+  ...MOVING_KEYS,
+  ...READS_COLLECTION,
+  keysOf: keysOfRead,
+  name: 'quoin.stream-ends',
+  id: 438,
+  arity: -4,
+  flags: ['readonly', 'movablekeys'],
+  category: 'stream',
+  summary: 'Replaces $ in the arguments of XREAD.',
+  internal: true,
+  execute({ keyspace }, args) {
+    const request = parseReadRequest(args, false);
+    if (request instanceof ErrorReply) return request;
+    const ids = request.ids.map((id, n) =>
+      idText(typeof id === 'bigint' ? id : (Stream.find(keyspace, request.keys[n]!)?.lastId ?? 0n)),
+    );
+    return [...args.slice(0, request.idsAt), ...ids];
+  },
+};
+
+/** The same command for the nth stream alone. */
+function argumentsFor({ keys, idsAt }: ReadRequest, args: readonly Buffer[], n: number): Buffer[] {
+  return [...args.slice(0, idsAt - keys.length), keys[n]!, args[idsAt + n]!];
+}
+
+function countAfter(stream: Stream, id: StreamId): number {
+  return id >= stream.lastId ? 0 : stream.length - stream.countBefore(id + 1n);
+}
+
+export function waitingOfRead(args: readonly Buffer[]): Waiting | undefined {
+  const request = parseReadRequest(args, false);
+  if (request instanceof ErrorReply || request.blockMs === undefined) return undefined;
+  const demands = request.keys.map((key, n): Demand => {
+    const id = request.ids[n];
+    const after = typeof id === 'bigint' ? id : MAX_ID;
+    return {
+      key,
+      line: `after ${after}`,
+      appetite: 0,
+      args: argumentsFor(request, args, n),
+      supplyIn(keyspace) {
+        const stream = Stream.find(keyspace, key);
+        return stream === undefined ? 0 : countAfter(stream, after);
+      },
+    };
+  });
+  const preparation = request.ids.includes('$') ? quoinStreamEnds : undefined;
+  return { timeoutMs: request.blockMs, demands, preparation };
+}
+
+/** Number of entries that a group has not delivered, or the error for a consumer that has waited for them. */
+export function undelivered(keyspace: KeySpace, key: Buffer, name: Buffer): number | ErrorReply {
+  const record = keyspace.find(key);
+  const isStream = record !== undefined && typeOfStored(record.value) === 'stream';
+  const stream = isStream ? Stream.find(keyspace, key) : undefined;
+  if (stream === undefined) return STREAM_GONE;
+  const group = stream.group(name);
+  return group === undefined ? GROUP_GONE : countAfter(stream, group.lastId);
+}
+
+export function waitingOfGroupRead(args: readonly Buffer[], woken: CommandDefinition): Waiting | undefined {
+  const request = parseReadRequest(args, true);
+  if (request instanceof ErrorReply || request.blockMs === undefined) return undefined;
+  // A read of pending entries always replies at once.
+  if (request.ids.some((id) => id !== '>')) return undefined;
+  const { name } = request.group!;
+  const demands = request.keys.map(
+    (key, n): Demand => ({
+      key,
+      line: `group ${name.toString('latin1')}`,
+      appetite: request.count,
+      args: argumentsFor(request, args, n),
+      supplyIn(keyspace) {
+        const count = undelivered(keyspace, key, name);
+        // All consumers are woken, and get the error.
+        return count instanceof ErrorReply ? Number.POSITIVE_INFINITY : count;
+      },
+    }),
+  );
+  return { timeoutMs: request.blockMs, demands, woken };
+}

@@ -1,0 +1,136 @@
+/**
+ * The pops that wait. Each runs a command that does not wait, and says what it waits for (`../waiting.ts`).
+ *
+ *   BLPOP, BRPOP, BZPOPMIN, BZPOPMAX   key [key ...] timeout
+ *   BLMOVE, BRPOPLPUSH                 the arguments of LMOVE and RPOPLPUSH, then the timeout
+ *   BLMPOP, BZMPOP                     the timeout, then the arguments of LMPOP and ZMPOP
+ */
+import { clampToSafe, integerText, parseCount, parseInteger } from '../arguments.js';
+import { findCollection } from '../collections/collection.js';
+import type { CommandDefinition, KeySpace } from '../command.js';
+import { isArrayReply, NULL_ARRAY } from '../reply.js';
+import { countedKeys, WRITES_COLLECTION } from '../shapes.js';
+import { type Demand, refusalOfTimeout, waitingFor } from '../waiting.js';
+import { lmove, rpoplpush } from './list/lmove.js';
+import { lmpop } from './list/lmpop.js';
+import { lpop, rpop } from './list/pop.js';
+import { zmpop, zpopmax, zpopmin } from './sorted-set/zpop.js';
+
+type Details = Pick<CommandDefinition, 'name' | 'id' | 'since'>;
+
+const ONE = integerText(1);
+
+class PopDemand implements Demand {
+  readonly key: Buffer;
+  readonly line: 'list' | 'zset';
+  readonly appetite: number;
+  readonly args: readonly Buffer[];
+
+  constructor(pop: CommandDefinition, key: Buffer, args: readonly Buffer[], appetite = 1) {
+    this.key = key;
+    this.line = pop.category === 'list' ? 'list' : 'zset';
+    this.appetite = appetite;
+    this.args = args;
+  }
+
+  supplyIn(keyspace: KeySpace): number {
+    return findCollection(keyspace, this.key, this.line)?.count ?? 0;
+  }
+}
+
+function ofFirstKey(pop: CommandDefinition, details: Details, what: string): CommandDefinition {
+  return {
+    ...WRITES_COLLECTION,
+    ...details,
+    arity: -3,
+    firstKey: 1,
+    lastKey: -2,
+    keyStep: 1,
+    scope: 'keys',
+    flags: pop.category === 'list' ? ['write', 'blocking'] : ['write', 'blocking', 'fast'],
+    category: pop.category,
+    keyAccess: ['both'],
+    summary: `Removes and returns ${what} that has any. Waits until there is one.`,
+    syntax: 'key... timeout',
+    complexity: 'O(N) for N keys',
+    validate: (args) => refusalOfTimeout(args.at(-1)!),
+    waitingOf(args) {
+      const timeout = args.at(-1)!;
+      const demands = args.slice(0, -1).map((key) => new PopDemand(pop, key, [key, timeout]));
+      return waitingFor(timeout, demands);
+    },
+    execute(context, args) {
+      const error = refusalOfTimeout(args.at(-1)!);
+      if (error !== undefined) return error;
+      for (const key of args.slice(0, -1)) {
+        const reply = pop.execute(context, [key]);
+        const popped = isArrayReply(reply) ? reply : [reply];
+        if ((popped[0] ?? null) !== null) return [key, ...popped];
+      }
+      return NULL_ARRAY;
+    },
+  };
+}
+
+function moving(move: CommandDefinition, details: Details): CommandDefinition {
+  const validate = (args: readonly Buffer[]) =>
+    move.validate?.(args.slice(0, -1)) ?? refusalOfTimeout(args.at(-1)!);
+  return {
+    ...move,
+    ...details,
+    arity: move.arity + 1,
+    flags: [...move.flags, 'blocking'],
+    summary: `${move.summary} Waits until there is one.`,
+    syntax: `${move.syntax} timeout`,
+    validate,
+    waitingOf: (args) => waitingFor(args.at(-1)!, [new PopDemand(move, args[0]!, args)]),
+    execute: (context, args) => validate(args) ?? move.execute(context, args.slice(0, -1)),
+  };
+}
+
+function ofSeveral(pop: CommandDefinition, details: Details): CommandDefinition {
+  const validate = (args: readonly Buffer[]) => pop.validate?.(args.slice(1)) ?? refusalOfTimeout(args[0]!);
+  return {
+    ...pop,
+    ...details,
+    arity: pop.arity - 1,
+    keysOf: countedKeys(2),
+    flags: ['write', 'blocking', 'movablekeys'],
+    keyAccess: ['both'],
+    summary: `${pop.summary} Waits until there are some.`,
+    syntax: `timeout ${pop.syntax}`,
+    validate,
+    waitingOf(args) {
+      if (validate(args) !== undefined) return undefined;
+      const timeout = args[0]!;
+      const keysEnd = 2 + parseCount(args[1])!;
+      const options = args.slice(keysEnd);
+      const count = options[2] === undefined ? 1 : clampToSafe(parseInteger(options[2])!);
+      const demands = args
+        .slice(2, keysEnd)
+        .map((key) => new PopDemand(pop, key, [timeout, ONE, key, ...options], count));
+      return waitingFor(timeout, demands);
+    },
+    execute: (context, args) => validate(args) ?? pop.execute(context, args.slice(1)),
+  };
+}
+
+/** In the order of their ids, which are from 430 to 449. */
+export const WAITING_POPS: readonly CommandDefinition[] = [
+  ofFirstKey(lpop, { name: 'blpop', id: 430, since: '2.0.0' }, 'the first element of the first list'),
+  ofFirstKey(rpop, { name: 'brpop', id: 431, since: '2.0.0' }, 'the last element of the first list'),
+  moving(lmove, { name: 'blmove', id: 432, since: '6.2.0' }),
+  moving(rpoplpush, { name: 'brpoplpush', id: 433, since: '2.2.0' }),
+  ofSeveral(lmpop, { name: 'blmpop', id: 434, since: '7.0.0' }),
+  ofFirstKey(
+    zpopmin,
+    { name: 'bzpopmin', id: 435, since: '5.0.0' },
+    'the member with the lowest score of the first sorted set',
+  ),
+  ofFirstKey(
+    zpopmax,
+    { name: 'bzpopmax', id: 436, since: '5.0.0' },
+    'the member with the highest score of the first sorted set',
+  ),
+  ofSeveral(zmpop, { name: 'bzmpop', id: 437, since: '7.0.0' }),
+];

@@ -1,0 +1,53 @@
+/**
+ * What a command that can wait says about its waiting. `execute` never waits: it replies nil when there is nothing, as in a transaction or
+ * a script. The node of the client runs the command again when there is something (`server/waits`).
+ */
+import { parseScore } from './collections/scores.js';
+import type { CommandDefinition, KeySpace } from './command.js';
+import { ErrorReply } from './reply.js';
+
+const NOT_A_TIMEOUT = ErrorReply.of('WRONG_ARGUMENTS', 'timeout is not a float or out of range');
+const NEGATIVE_TIMEOUT = ErrorReply.of('WRONG_ARGUMENTS', 'timeout is negative');
+
+/** What a command wants of one of its keys. */
+export interface Demand {
+  readonly key: Buffer;
+  /** Demands on one key with the same line compete for the same elements, and have the same supply. */
+  readonly line: string;
+  /** The most elements that the command takes; 0: it only reads them. */
+  readonly appetite: number;
+  /** The arguments of the same command for this key alone. */
+  readonly args: readonly Buffer[];
+  /** Number of elements that the command could get now. Throws `Refusal` when the key has another type. */
+  supplyIn(keyspace: KeySpace): number;
+}
+
+export interface Waiting {
+  /** 0: there is no limit. */
+  readonly timeoutMs: number;
+  readonly demands: readonly Demand[];
+  /** A read with the same arguments that has to come first. It replies with the arguments to wait with. */
+  readonly preparation?: CommandDefinition | undefined;
+  /** The command that runs with the arguments of a demand once the client has waited. Default: the same one. */
+  readonly woken?: CommandDefinition;
+}
+
+/** Converts a time-out in seconds to milliseconds. A positive one never becomes 0, which would mean no limit. */
+export function parseTimeout(word: Buffer): number | ErrorReply {
+  const seconds = parseScore(word);
+  if (seconds === undefined) return NOT_A_TIMEOUT;
+  const timeoutMs = Math.ceil(seconds * 1000);
+  // In Redis 7.0 a time-out that is too great becomes negative.
+  return timeoutMs < 0 || timeoutMs >= 2 ** 63 ? NEGATIVE_TIMEOUT : Math.abs(timeoutMs);
+}
+
+export function refusalOfTimeout(word: Buffer): ErrorReply | undefined {
+  const timeoutMs = parseTimeout(word);
+  return timeoutMs instanceof ErrorReply ? timeoutMs : undefined;
+}
+
+/** Undefined: the time-out is not valid. */
+export function waitingFor(timeout: Buffer, demands: readonly Demand[]): Waiting | undefined {
+  const timeoutMs = parseTimeout(timeout);
+  return timeoutMs instanceof ErrorReply ? undefined : { timeoutMs, demands };
+}
