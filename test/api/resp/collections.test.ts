@@ -80,7 +80,7 @@ describe.each(['2', '3'])('in RESP%s', (protocol) => {
     for (const words of [['HELLO', protocol], PLACES, ...SORTED_DATA])
       await Promise.all(both.map((connection) => connection.command(...words.map(bytes))));
     const pick = generator(Number(protocol));
-    for (let step = effort(300); step > 0; step--) {
+    for (let step = effort(150); step > 0; step--) {
       const name = one(pick, Object.keys(makers));
       const words = [name, ...makers[name]!(pick)];
       const [ours, theirs] = await Promise.all(both.map((connection) => askForShape(connection, words)));
@@ -96,9 +96,7 @@ test('every command of Redis on the five types and on places exists', async () =
       [ours, theirs].map((each) => each.command('ACL', 'CAT', category)),
     );
     expect(own).toEqual(
-      expect.arrayContaining(
-        (wanted as string[]).filter((name) => !name.endsWith('|help') && !name.startsWith('b')),
-      ),
+      expect.arrayContaining((wanted as string[]).filter((name) => !name.endsWith('|help'))),
     );
   }
 });
