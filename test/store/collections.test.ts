@@ -14,6 +14,7 @@ import {
   command,
   copySlot,
   plain,
+  recordsOf,
   TestMachine,
   type Word,
 } from '../support/test-machine.js';
@@ -145,6 +146,20 @@ describe('a collection that is', () => {
     store.run('flushall');
     expect(elementCount(store)).toBe(0);
   });
+});
+
+test('collections that two groups create at the same moment stay apart when a restore puts them into one slot', () => {
+  const together = new TestMachine({ buckets: [{ ...bucketOf(0), slot: 1 }] });
+  for (const name of ['a', 'b']) {
+    const group = new TestMachine();
+    group.run('rpush', name, `element of ${name}`);
+    for (const { bucketId, key, value } of recordsOf(group.machine, slotOf(bytes(name))))
+      together.run('quoin.place', name, bucketId === 0 ? '' : key.subarray(2), value, 0);
+  }
+  expect(['a', 'b'].map((name) => plain(together.run('lrange', name, 0, -1)))).toEqual([
+    ['element of a'],
+    ['element of b'],
+  ]);
 });
 
 test('collections that one transaction creates share no elements', () => {

@@ -23,7 +23,7 @@ import { type CollectionHead, type CollectionType, headIn, storedHead } from './
 
 /** The records of all collections of a bucket, by key (`element-keys.ts`). */
 export interface Elements {
-  newId(): CollectionId;
+  newId(slot: number): CollectionId;
   read(key: Buffer): EngineRecord | undefined;
   has(key: Buffer): boolean;
   write(key: Buffer, value: Buffer, expiresAtMs: number): void;
@@ -89,7 +89,8 @@ export function replaceCollection(keyspace: KeySpace, key: Buffer, type: Collect
 }
 
 function newCollection(keyspace: KeySpace, key: Buffer, type: CollectionType): Collection {
-  const head = { type, id: elementsIn(keyspace).newId(), count: 0, details: NO_DETAILS };
+  const id = elementsIn(keyspace).newId((keyspace.places ?? SPREAD).slotOf(key));
+  const head = { type, id, count: 0, details: NO_DETAILS };
   return new Collection(keyspace, key, head, keyspace.defaultExpiryMs());
 }
 

@@ -29,7 +29,7 @@ export function copyElements(keyspace: KeySpace, head: CollectionHead, newKey: B
   }
   elements.walkKeys(slot, from, rangeOf({ prefix }).to, false, note);
   if (names.length > LIMITS.maxCopiedElements) return TOO_MANY;
-  const copy = { ...head, id: elements.newId() };
+  const copy = { ...head, id: elements.newId(slot) };
   const newPrefix = collectionPrefix(slot, copy.id);
   for (const name of names) {
     const record = elements.read(Buffer.concat([prefix, name]));

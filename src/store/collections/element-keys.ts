@@ -28,12 +28,18 @@ export const NAME_AT = SECTION_AT + 1;
 const FOR_ALL = Buffer.from([0]);
 const LEFT_OVER: CollectionId = Buffer.alloc(ID_BYTES);
 
-/** `number`: of the collection among those that the command has created. */
-export function newCollectionId(version: number, number: number): CollectionId {
+/** The 24 bits of a number, divided among the slots. */
+const NUMBERS_PER_SLOT = 1024;
+
+/**
+ * `number`: of the collection among those that the command has created. Groups assign the same versions at the same time, and a restore may
+ * put their collections into one slot. So each slot begins to count at a number of its own.
+ */
+export function newCollectionId(version: number, slot: number, number: number): CollectionId {
   const id = Buffer.alloc(ID_BYTES);
   id.writeUIntBE(Math.floor(version / 2 ** 32), 0, 3);
   id.writeUInt32BE(version % 2 ** 32, 3);
-  id.writeUIntBE(number, 7, 3);
+  id.writeUIntBE((slot * NUMBERS_PER_SLOT + number) % 2 ** 24, 7, 3);
   return id;
 }
 

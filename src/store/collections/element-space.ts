@@ -56,9 +56,9 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     this.#owner = owner;
   }
 
-  newId(): CollectionId {
+  newId(slot: number): CollectionId {
     if (this.#created.version !== this.version) this.#created = { version: this.version, count: 0 };
-    return newCollectionId(this.version, this.#created.count++);
+    return newCollectionId(this.version, slot, this.#created.count++);
   }
 
   // Single elements. Expired ones are returned as well: their type knows what has to follow.
