@@ -1,7 +1,8 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
-import { firstTokenOfSlot, TOKEN_END, tokenOf } from '../../src/base/slots.js';
+import { firstTokenOfSlot, slotOfToken, TOKEN_END, tokenOf } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
+import { RecordStore } from '../../src/engine/memory/record-store.js';
 import { effort } from '../support/effort.js';
 import { testEngine } from './conformance.js';
 
@@ -62,6 +63,30 @@ describe('the memory of the memory engine', () => {
       engine.remove(tokenOf(key), key);
     }
     expect(engine.memoryBytes()).toBeLessThan(full / 10);
+  });
+
+  test.each([false, true])(
+    'a slot that has all keys is cleared without a visit to each record (order of use kept: %s)',
+    (isTracking) => {
+      const engine = new MemoryEngine();
+      if (isTracking) engine.access.track();
+      fill(engine, '{a}', 20_000);
+      const free = vi.spyOn(RecordStore.prototype, 'free');
+      onTestFinished(() => free.mockRestore());
+      engine.clearSlot(slotOfToken(tokenOf(Buffer.from('{a}'))));
+      expect(free).not.toHaveBeenCalled();
+      expect([engine.keyCount(), engine.access.count]).toEqual([0, 0]);
+      fill(engine, '{a}', 10);
+      expect(engine.digestOfRange(0, TOKEN_END).count).toBe(10);
+    },
+  );
+
+  test('clearing a large slot keeps the only key of another slot', () => {
+    const engine = new MemoryEngine();
+    fill(engine, '{a}', 20_000);
+    fill(engine, '{b}', 1);
+    engine.clearSlot(slotOfToken(tokenOf(Buffer.from('{a}'))));
+    expect(engine.digestOfRange(0, TOKEN_END).count).toBe(1);
   });
 
   test('cells of freed records are used again', () => {

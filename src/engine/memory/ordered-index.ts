@@ -305,6 +305,12 @@ export class OrderedIndex {
     if (entries.length === FULL_ARRAY_LENGTH && spares.length < MAX_SPARE_ARRAYS) spares.push(entries);
   }
 
+  /** Has this slot grown to a segment of its own, and are all entries in it? */
+  isAllIn(slot: number): boolean {
+    const segment = this.#segmentOf(slot * TOKENS_PER_SLOT);
+    return segment?.depth === 0 && segment.count === this.#count;
+  }
+
   /** Removes every entry of a slot; `removed` gets the references in order. */
   removeSlot(slot: number, removed: (reference: number) => void): void {
     const segment = this.#segmentOf(slot * TOKENS_PER_SLOT);

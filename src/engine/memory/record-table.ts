@@ -180,6 +180,11 @@ export class RecordTable {
   }
 
   removeSlot(slot: number): void {
+    // Where keys live together the slot is the whole table, whose memory is given back without a visit to each record.
+    if (this.#index.isAllIn(slot)) {
+      this.clear();
+      return;
+    }
     this.#index.removeSlot(slot, (reference) => {
       this.order?.remove(slot, reference);
       this.#records.free(reference);
