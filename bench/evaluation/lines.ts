@@ -32,26 +32,46 @@ export function sampleOf({ ratePerSecond, latencyMs, processorMicros = Number.Na
   return { ratePerSecond, meanMs: latencyMs.mean, processorMicros };
 }
 
-/** Each node compiles its code under the first load. One duration of it is enough for this number of nodes. */
+/** One duration of a load is one step of the warm-up for this number of nodes. */
 const NODES_WARMED_AT_ONCE = 3;
+/** Nodes count as warm when a request still costs this share of what it cost a step before. */
+const STEADY_SHARE = 0.9;
+
+async function sampleLine(cluster: MachineCluster, line: string, load: MachinesLoad): Promise<LineSample> {
+  const figures = await cluster.load(load);
+  if (figures.errors > 0) throw new Error(`${line}: ${figures.errors} requests were refused`);
+  return sampleOf(figures);
+}
 
 /**
- * Measures all lines of one point on a running cluster. The first load of each line is not counted, and lasts longer where more nodes share
- * it.
+ * Each node compiles its code under load, which takes minutes where a dozen nodes share two processors. So the loads run until requests
+ * become no cheaper, for as many steps as there are rounds at most.
  */
+async function warmUp(cluster: MachineCluster, loads: LineLoads, repetition: Repetition): Promise<void> {
+  const durationMs = repetition.durationMs * Math.ceil(cluster.nodes.length / NODES_WARMED_AT_ONCE);
+  let microsBefore = Number.POSITIVE_INFINITY;
+  for (let step = 0; step < repetition.rounds; step++) {
+    let micros = 0;
+    for (const [line, load] of Object.entries(loads))
+      micros += (await sampleLine(cluster, line, { ...load, durationMs })).processorMicros;
+    if (micros >= microsBefore * STEADY_SHARE) return;
+    microsBefore = micros;
+  }
+}
+
+/** Measures all lines of one point on a running cluster, after a warm-up. */
 export async function measureLines(
   cluster: MachineCluster,
   loads: LineLoads,
-  { rounds, durationMs }: Repetition,
+  repetition: Repetition,
 ): Promise<Point['lines']> {
+  const { rounds, durationMs } = repetition;
   const lines: Record<string, LineSample[]> = {};
-  const warmUpMs = durationMs * Math.ceil(cluster.nodes.length / NODES_WARMED_AT_ONCE);
-  for (let round = 0; round <= rounds; round++)
+  await warmUp(cluster, loads, repetition);
+  for (let round = 0; round < rounds; round++)
     for (const [line, load] of Object.entries(loads)) {
-      const figures = await cluster.load({ ...load, durationMs: round === 0 ? warmUpMs : durationMs });
-      if (figures.errors > 0) throw new Error(`${line}: ${figures.errors} requests were refused`);
       lines[line] ??= [];
-      if (round > 0) lines[line].push(sampleOf(figures));
+      lines[line].push(await sampleLine(cluster, line, { ...load, durationMs }));
     }
   return lines;
 }
