@@ -89,17 +89,17 @@ function formatStatus(status: ClusterStatus): string {
   const dash = (value: string | number | null): string =>
     value === null || value === '' ? '-' : String(value);
   const nodes = formatTable(
-    ['node', 'state', 'version', 'epoch', 'leads', 'roles', 'resp', 'http', 'grpc'],
+    ['node', 'state', 'epoch', 'leads', 'roles', 'resp', 'http', 'grpc', 'version'],
     status.nodes.map((node) => [
       node.id,
       nodeStateOf(node, status),
-      dash(node.version ?? null),
       dash(node.epoch),
       dash(node.leads.join(' ')),
       dash(node.roles.join(' ')),
       node.resp,
       node.http,
       node.grpc,
+      dash(node.version ?? null),
     ]),
   );
   const groups = status.ring === undefined ? groupTable(status.groups) : ringTable(status.ring);
