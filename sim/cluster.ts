@@ -6,8 +6,10 @@
  * - a client's answer reaches it in an event of the simulator, so that no client code runs inside a node;
  * - a request in flight at a node that is killed ends as 'maybe' (writes may have happened).
  */
+
 import { asError, InvariantViolation, QuoinError } from '../src/base/errors.js';
 import { placesOf } from '../src/base/key-places.js';
+import { levelOf, type Release, THIS_RELEASE } from '../src/base/levels.js';
 import { slotOf } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
 import type { NodeServer } from '../src/server/types.js';
@@ -28,6 +30,7 @@ import type { ScheduledEvent, Scheduler, SimulatedProcess } from './scheduler.js
 import { NodeStorage } from './storage.js';
 import type { Swarm } from './swarm.js';
 import { Underway } from './underway.js';
+import { isTooOld, NEWER_RELEASE } from './updates.js';
 import type { BucketAdministration } from './workloads/buckets.js';
 
 /** How long a client waits for a change of the cluster map. */
@@ -47,6 +50,8 @@ export interface ClusterNode {
   readonly storage: NodeStorage;
   state: 'down' | 'starting' | 'running';
   server: NodeServer | undefined;
+  /** The release that the node runs, or starts with next. */
+  release: Release;
   /** Why the server has failed. */
   failure: Error | undefined;
   lives: number;
@@ -94,6 +99,7 @@ export interface ClusterCounters {
   /** Number of starts at another address than before. */
   moves: number;
   refusedMisplacements: number;
+  refusedOlderReleases: number;
   excusedFailures: number;
 }
 
@@ -114,6 +120,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     refusedStarts: 0,
     moves: 0,
     refusedMisplacements: 0,
+    refusedOlderReleases: 0,
     excusedFailures: 0,
   };
   readonly #scheduler: Scheduler;
@@ -169,6 +176,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
         storage,
         state: 'down',
         server: undefined,
+        release: THIS_RELEASE,
         failure: undefined,
         lives: 0,
         startedAtMs: 0,
@@ -238,6 +246,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
         addresses: addressesOf(this.nodes),
         firstAddresses: addressesOf(this.#firstNodes),
         joins: node.joins,
+        release: node.release,
         swarm: this.#swarm,
         storage: node.storage,
         onFailed: (error) => {
@@ -274,6 +283,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
       this.kill(node, 'keep');
       return;
     }
+    if (this.#refusedOlderRelease(node, error)) return;
     // When there are other nodes, the node gets the missing data from them.
     const isAlone = this.nodes.length === 1 || node.wiped;
     const damaged =
@@ -324,6 +334,16 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     this.counters.refusedMisplacements++;
     this.kill(node, 'keep');
     node.misplaced.putRight();
+    this.startLater(node, RESTART_MS);
+    return true;
+  }
+
+  /** The node has stopped because the level has risen, so the operator gives it the newer release. */
+  #refusedOlderRelease(node: ClusterNode, error: unknown): boolean {
+    if (!isTooOld(node, error)) return false;
+    this.counters.refusedOlderReleases++;
+    this.kill(node, 'keep');
+    node.release = NEWER_RELEASE;
     this.startLater(node, RESTART_MS);
     return true;
   }
@@ -450,7 +470,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
 
   #excused(node: ClusterNode, error: unknown): boolean {
     if (!(error instanceof QuoinError)) return false;
-    if (this.#hasLostPages(node, error)) return true;
+    if (this.#hasLostPages(node, error) || isTooOld(node, error)) return true;
     return (DAMAGE.has(error.code) && node.undoFlip !== undefined) || this.#diskFailedInThisLife(node);
   }
 
@@ -490,7 +510,8 @@ export class SimulatedCluster implements Gate, BucketAdministration {
       }
       if (phase === 'serving') node.misplaced.accepted();
       if (phase !== 'failed') continue;
-      if (this.#refusedMisplaced(node, node.failure)) continue;
+      if (this.#refusedOlderRelease(node, node.failure) || this.#refusedMisplaced(node, node.failure))
+        continue;
       const isExcused = this.#diskFailedInThisLife(node) || this.#hasLostPages(node, node.failure);
       if (!isExcused && node.undoFlip === undefined) {
         this.report(new SimulationViolation('node', `${node.id} has failed: ${reason}`));
@@ -622,7 +643,8 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     if (definition === undefined) throw new Error(`command ${attempt.command} is not registered`);
     this.#scheduler.schedule(CLIENT_LATENCY_MS, process, () => {
       const bucket = server.bucketByName(attempt.bucket);
-      if (bucket === undefined) {
+      // An older node does not know a command of a later level.
+      if (bucket === undefined || levelOf(definition) > node.release.highestLevel) {
         underWay.end({ kind: 'failed', reply: undefined });
         return;
       }

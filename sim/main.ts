@@ -2,7 +2,9 @@
  * The command `quoin sim`: one run with a seed, or a campaign with many. The exit code is 0 when every promise held, 1 on a
  * violation (with the command that replays it), and 2 on wrong usage.
  */
+
 import { parseArgs } from 'node:util';
+import { UPDATED } from './level-mutations.js';
 import { MUTATIONS, mutationByName } from './mutations.js';
 import { type RunResult, runSimulation } from './run.js';
 import type { Focus, Swarm } from './swarm.js';
@@ -16,6 +18,7 @@ Runs a cluster of real nodes under virtual time, breaks what can break, and chec
   --steps N         events per run (default 100000)
   --nodes N         nodes of the cluster (default 5)
   --topology NAME   managed (default), or chord: a ring without a master, with eventual buckets alone
+  --updates         start nodes with a newer release, and take them back
   --mutation NAME   plant a bug; 'list' names them
   --json            one JSON line per run
   --help            this text`;
@@ -31,6 +34,7 @@ interface Settings {
   readonly nodes: number;
   readonly topology: Swarm['topology'];
   readonly mutation: string | undefined;
+  readonly updates?: boolean;
   readonly json: boolean;
 }
 
@@ -56,6 +60,7 @@ function readSettings(args: string[]): Settings | 'help' {
         nodes: { type: 'string' },
         topology: { type: 'string' },
         mutation: { type: 'string' },
+        updates: { type: 'boolean' },
         json: { type: 'boolean' },
         help: { type: 'boolean' },
       },
@@ -85,6 +90,7 @@ function readSettings(args: string[]): Settings | 'help' {
     nodes: count('nodes', text('nodes'), DEFAULT_NODES, 1, MAX_NODES),
     topology,
     mutation,
+    updates: values.updates === true,
     json: values.json === true,
   };
 }
@@ -92,11 +98,11 @@ function readSettings(args: string[]): Settings | 'help' {
 /** Returns the command that repeats a run exactly. */
 export function replayCommand(
   seed: string,
-  { steps, nodes, topology, mutation }: Pick<Settings, 'steps' | 'nodes' | 'topology' | 'mutation'>,
+  { steps, nodes, topology, mutation, updates }: Omit<Settings, 'seed' | 'seeds' | 'json'>,
 ): string {
   const ring = topology === 'chord' ? ' --topology chord' : '';
   const planted = mutation === undefined ? '' : ` --mutation ${mutation}`;
-  return `quoin sim --seed ${seed} --steps ${steps} --nodes ${nodes}${ring}${planted}`;
+  return `quoin sim --seed ${seed} --steps ${steps} --nodes ${nodes}${ring}${updates === true ? ' --updates' : ''}${planted}`;
 }
 
 export async function runSimCommand(args: string[]): Promise<number> {
@@ -120,7 +126,11 @@ export async function runSimCommand(args: string[]): Promise<number> {
   const { steps, nodes, topology, mutation, json } = settings;
   const planted = mutation === undefined ? undefined : mutationByName(mutation);
   const restore = planted?.apply() ?? (() => {});
-  const focus: Focus = { ...planted?.focus, ...(topology === 'chord' ? { topology } : {}) };
+  const focus: Focus = {
+    ...(settings.updates === true ? UPDATED : {}),
+    ...planted?.focus,
+    ...(topology === 'chord' ? { topology } : {}),
+  };
   let failures = 0;
   try {
     for (let i = 0; i < settings.seeds; i++) {

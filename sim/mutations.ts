@@ -38,6 +38,7 @@ import { COLLECTION_MUTATIONS } from './collection-mutations.js';
 import { EVENTUAL_MUTATIONS } from './eventual-mutations.js';
 import { FULL_DISK_MUTATIONS } from './full-disk-mutations.js';
 import { Inode } from './inode.js';
+import { LEVEL_MUTATIONS } from './level-mutations.js';
 import { LOCK_MUTATIONS } from './lock-mutations.js';
 import { LOG_MUTATIONS } from './log-mutations.js';
 import { LOG_REPLICA_MUTATIONS } from './log-replica-mutations.js';
@@ -615,6 +616,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...REPLACEMENT_MUTATIONS,
   ...WATCH_MUTATIONS,
   ...LOCK_MUTATIONS,
+  ...LEVEL_MUTATIONS,
   ...COLLECTION_MUTATIONS,
 ];
 

@@ -1,5 +1,7 @@
 /** Starts one real node (`src/server/node.ts`) in a simulated environment, with disk engines that outlive its process as a disk does. */
+
 import { splitAddress } from '../src/base/address.js';
+import type { Release } from '../src/base/levels.js';
 import { SILENT_LOGGER } from '../src/base/logger.js';
 import type { Env } from '../src/env/env.js';
 import { defaultConfiguration, type NodeConfiguration } from '../src/server/configuration/types.js';
@@ -21,6 +23,7 @@ export interface NodeStart {
   readonly firstAddresses: readonly string[];
   /** Whether the node joins later instead of forming the cluster. */
   readonly joins: boolean;
+  readonly release: Release;
   readonly swarm: Swarm;
   readonly storage: NodeStorage;
   readonly onFailed: (error: Error) => void;
@@ -69,6 +72,8 @@ function evictingBucket(start: NodeStart): BucketSpecification {
   };
 }
 
+const RAISE_LEVEL_AFTER_MS = 200;
+
 /** Applies to runs in which engines lose slots. */
 const SCRUB_INTERVAL_MS = 3000;
 
@@ -92,6 +97,7 @@ function configurationOf(start: NodeStart): NodeConfiguration {
       ...defaults.cluster,
       topology: swarm.topology,
       join: start.joins ? addresses.filter((other) => other !== address) : start.firstAddresses,
+      raiseLevelAfterMs: RAISE_LEVEL_AFTER_MS,
       leaseReads: swarm.leaseReads,
       electionTimeoutMs: swarm.electionTimeoutMs,
       heartbeatIntervalMs: swarm.heartbeatIntervalMs,
@@ -128,6 +134,7 @@ export async function startNode(start: NodeStart): Promise<NodeServer> {
   return createNode(configurationOf(start), {
     env: start.env,
     logger: SILENT_LOGGER,
+    release: start.release,
     logProtocols: WITH_TWIN,
     onFailed: start.onFailed,
     openDiskStore: () => start.storage.open(start.env.clock, start.process),

@@ -16,6 +16,18 @@ export function patchMethod<T extends object, K extends keyof T>(
   };
 }
 
+/** Replaces a getter until the returned function is called. */
+export function patchGetter<T extends object, K extends keyof T>(
+  target: T,
+  name: K,
+  get: () => T[K],
+): () => void {
+  const original = Object.getOwnPropertyDescriptor(target, name);
+  if (original?.get === undefined) throw new TypeError(`there is no getter ${String(name)} to patch`);
+  Object.defineProperty(target, name, { get });
+  return () => Object.defineProperty(target, name, original);
+}
+
 /** Replaces a hidden method. `next` calls the original one. */
 export type HiddenMethod = (receiver: object, args: unknown[], next: (args: unknown[]) => unknown) => unknown;
 

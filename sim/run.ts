@@ -12,6 +12,7 @@
  * Steps are the events executed in phases 1 to 5. If they do not suffice for healing, it takes as many more as it needs. These
  * are counted with the verification's.
  */
+
 import { SLOT_COUNT } from '../src/base/slots.js';
 import { Checkers } from './checkers/checkers.js';
 import { EventualKeys } from './checkers/eventual-keys.js';
@@ -49,8 +50,9 @@ import {
 } from './swarm.js';
 import { Trace } from './trace.js';
 import { registerTwin } from './twin.js';
+import { Updates } from './updates.js';
 import { BucketWorkload } from './workloads/buckets.js';
-import { COUNTER_KEYS, CounterWorkload } from './workloads/counters.js';
+import { ALL_INCREMENTS, COUNTER_KEYS, CounterWorkload, SCRIPTED_INCREMENT } from './workloads/counters.js';
 import { EventualWorkload } from './workloads/eventual.js';
 import { type ExpiryJudgement, ExpiryWorkload, STARTED_FOR_MS } from './workloads/expiry.js';
 import { LockWorkload } from './workloads/locks.js';
@@ -134,6 +136,7 @@ class Run {
   readonly #replicaChanges: ReplicaChangesOperator;
   readonly #ringMembers: RingMembers;
   readonly #replacements: Replacements;
+  readonly #updates: Updates;
   readonly #workloads: readonly {
     readonly workload: Workload;
     readonly clients: number;
@@ -178,6 +181,7 @@ class Run {
       this.#random.fork('replacements'),
       swarm.replaceNodesEveryMs,
     );
+    this.#updates = new Updates(this.#cluster, this.#random.fork('updates'), swarm.updateEveryMs);
     this.#memberChanges = new MemberChanges(
       this.#cluster,
       this.#random.fork('member changes'),
@@ -210,7 +214,7 @@ class Run {
       { workload: this.#eventualWorkload(LOOSE_BUCKET, 1), clients: swarm.looseClients },
       { workload: this.#eventualWorkload(EVICTING_BUCKET, 2), clients: swarm.evictingClients },
     ];
-    const counters = new CounterWorkload();
+    const counters = new CounterWorkload('counters', swarm.updateEveryMs > 0 ? ALL_INCREMENTS : undefined);
     const logged = [
       { workload: registers, clients: swarm.registerClients },
       { workload: counters, clients: swarm.counterClients },
@@ -229,7 +233,7 @@ class Run {
     const second = [
       { workload: secondRegisters, clients: swarm.registerClients, bucket: SECOND_BUCKET },
       {
-        workload: new CounterWorkload('second counters', true),
+        workload: new CounterWorkload('second counters', [SCRIPTED_INCREMENT]),
         clients: swarm.counterClients,
         bucket: SECOND_BUCKET,
       },
@@ -317,6 +321,7 @@ class Run {
       this.#memberChanges.observe(),
       this.#lostSlots.observe(),
       this.#replicaChanges.observe(),
+      this.#updates.observe(),
       registerTwin(),
     ]);
     let steps = 0;
@@ -376,6 +381,7 @@ class Run {
     this.#replicaChanges.start();
     this.#ringMembers.start();
     this.#replacements.start();
+    this.#updates.start();
     const share = Math.floor(this.#options.steps * SAFETY_SHARE);
     await this.#until(() => this.#scheduler.steps >= share);
     this.#nemesis.stop();
@@ -385,6 +391,7 @@ class Run {
     this.#replicaChanges.goHome();
     this.#ringMembers.goHome();
     this.#replacements.stop();
+    this.#updates.complete();
   }
 
   async #liveness(): Promise<void> {
@@ -490,6 +497,8 @@ class Run {
       );
     if (!(await this.#until(() => this.#damagedStores.isOver(), this.#patienceMs)))
       throw new SimulationViolation('liveness', `damage is not repaired: ${this.#damagedStores.describe()}`);
+    if (!(await this.#until(() => this.#updates.isOver, this.#patienceMs)))
+      throw new SimulationViolation('liveness', `the level does not rise: ${this.#updates.describe()}`);
     await this.#repairSlots();
     await this.#readAll();
     await this.#converge();
@@ -666,6 +675,7 @@ class Run {
         replicaChanges: this.#replicaChanges.moves,
         ...this.#ringMembers.counters,
         returnedNodes: this.#replacements.returned,
+        ...this.#updates.counters,
         terms: this.#checkers.leaders.terms,
         entries: this.#checkers.logs.entries,
         convergedMs: Math.round(this.#convergedMs),

@@ -148,6 +148,8 @@ export interface Swarm {
   readonly ringChangesEveryMs: number;
   /** Nodes are replaced by a spare, and return with the same ids. 0: there is no spare. */
   readonly replaceNodesEveryMs: number;
+  /** Nodes are started with a newer release, and taken back. 0: all run the same. */
+  readonly updateEveryMs: number;
   /** The number of nodes, counted from the last one, that only keep logs. */
   readonly logNodes: number;
   /** One node stays dead when the others are healed, so a majority must be enough. */
@@ -489,6 +491,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     replicaChangesEveryMs: 0,
     ringChangesEveryMs: random.fork('ring changes').pick([0, 500, 2000]),
     replaceNodesEveryMs: 0,
+    updateEveryMs: 0,
     logNodes: 0,
     healOnlyMajority: random.chance(0.4),
   };

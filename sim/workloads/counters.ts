@@ -11,18 +11,34 @@ import { SimulationViolation } from '../checkers/violation.js';
 import { integerOf, type SimulatedClient, textOf } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';
 
-const SCRIPT = Buffer.from(`local number = redis.call("INCR", KEYS[1])
-  redis.call("PEXPIRE", KEYS[1], 1e10 + math.random(1e6))
-  return number`);
-const SCRIPT_HASH = hashOf(SCRIPT);
 const NOTHING = Buffer.alloc(0);
 
+/** The command that adds one to a key. */
+type Increment = (key: string) => readonly [command: string, args: readonly (string | Buffer)[]];
+
 /** EVAL as it reaches the store. */
-function scriptCall(key: string): Buffer[] {
-  const routingKey = Buffer.from(key);
-  const [keys, args] = [[routingKey], []];
-  return encodeCall({ routingKey, hash: SCRIPT_HASH, source: SCRIPT, keys, args, rights: NOTHING });
+function scripted(call: string): Increment {
+  const source = Buffer.from(`local number = redis.call(${call})
+  redis.call("PEXPIRE", KEYS[1], 1e10 + math.random(1e6))
+  return number`);
+  const hash = hashOf(source);
+  return (key) => {
+    const routingKey = Buffer.from(key);
+    return [
+      'quoin.eval',
+      encodeCall({ routingKey, hash, source, keys: [routingKey], args: [], rights: NOTHING }),
+    ];
+  };
 }
+
+const PLAIN_INCREMENT: Increment = (key) => ['incr', [key]];
+export const SCRIPTED_INCREMENT = scripted('"INCR", KEYS[1]');
+/** For runs with two releases, in which `DECRBY` is a command of the newer one. */
+export const ALL_INCREMENTS: readonly Increment[] = [
+  PLAIN_INCREMENT,
+  (key) => ['decrby', [key, '-1']],
+  scripted('"DECRBY", KEYS[1], -1'),
+];
 
 export const COUNTER_KEYS = ['counter-0', 'counter-1', 'counter-2', 'counter-3'];
 
@@ -46,10 +62,10 @@ export class CounterWorkload implements Workload {
     latest: 0,
   }));
 
-  readonly #usesScripts: boolean;
+  readonly #increments: readonly Increment[];
 
-  constructor(name = 'counters', usesScripts = false) {
-    this.#usesScripts = usesScripts;
+  constructor(name = 'counters', increments: readonly Increment[] = [PLAIN_INCREMENT]) {
+    this.#increments = increments;
     this.name = name;
   }
 
@@ -63,9 +79,7 @@ export class CounterWorkload implements Workload {
     this.operations++;
     // The increment is doubtful until it is answered, because the run may end first.
     counter.doubtful++;
-    const [command, args] = this.#usesScripts
-      ? (['quoin.eval', scriptCall(counter.key)] as const)
-      : (['incr', [counter.key]] as const);
+    const [command, args] = this.#increments[this.operations % this.#increments.length]!(counter.key);
     client.write(command, args, (answer) => {
       if (answer.kind !== 'maybe') counter.doubtful--;
       if (answer.kind === 'reply') {
