@@ -19,9 +19,6 @@ import type { Starts } from './starts.js';
 /** Limit of impostors that are logged. */
 const MOST_IMPOSTORS = 100;
 
-/** The releases that know no levels, by the version of their frames. */
-const BEFORE_LEVELS: Readonly<Record<number, string>> = { 1: 'Quoin 0.1', 2: 'Quoin 0.2' };
-
 export interface PeerListenerOptions {
   readonly self: NodeDescription;
   readonly clusterName: string;
@@ -34,8 +31,6 @@ export class PeerListener implements PeerHandlers {
   readonly #parts: NodeParts;
   readonly #life: NodeLife;
   readonly #options: PeerListenerOptions;
-  /** Whether a node of another version was already logged. */
-  #metOtherVersion = false;
   /** Impostors that were already logged. */
   readonly #impostors = new Set<string>();
   /** The encoded map, which every new link starts with. It is kept because encoding a large map takes long. */
@@ -215,14 +210,7 @@ export class PeerListener implements PeerHandlers {
   }
 
   onOtherVersion(address: string, frameVersion: number): void {
-    if (this.#metOtherVersion) return;
-    this.#metOtherVersion = true;
-    const other = BEFORE_LEVELS[frameVersion] ?? 'another version of Quoin';
-    const { version } = this.#parts.level.release;
-    this.#options.logger.error(
-      { address },
-      `a node of ${other} was refused, because it cannot share a cluster with Quoin ${version}: stop all nodes of the cluster one last time, then start them with ${version}. Later updates go node by node`,
-    );
+    this.#parts.clusterLevel.earlierReleases.met(address, frameVersion);
   }
 
   onRefused(by: NodeId, reason: string): void {

@@ -229,3 +229,17 @@ describe('a node of another release', () => {
     expect(older.node(0).map()?.nodes).toHaveLength(4);
   });
 });
+
+test('a node that meets one of Quoin 0.2 asks for one last full stop, for as long as that one tries', async () => {
+  const cluster = await new Cluster({ join: [] }, 2).form(OLD);
+  const { world } = cluster;
+  const link = world.machines[1]!.start().env.network.dial(world.machines[0]!.address, {
+    onOpen: () => link.send(Buffer.of(2, 0, 0, 0, 0)),
+    ...{ onFrame: () => {}, onDrain: () => {}, onClose: () => {} },
+  });
+  await world.pass(100);
+  const { earlierReleases } = cluster.node(0).level;
+  expect(earlierReleases.warnings.join()).toMatch(/Quoin 0\.2 was refused.* Quoin 1\.0\.0: stop all nodes/);
+  await world.pass(15_000);
+  expect(earlierReleases.warnings).toEqual([]);
+});

@@ -376,6 +376,7 @@ export class FakeNode implements NodeServer {
   readonly version = '0.0.0-fake';
   readonly level: LevelStatus = {
     inUse: 1,
+    earlierReleases: { warnings: [] },
     report: { version: this.version, lowestLevel: 1, highestLevel: 1, keepsLevelMs: 0 },
     releaseOf: () => this.level.report,
     raise: () => Promise.resolve({ level: 1, levelBefore: 1 }),

@@ -55,6 +55,7 @@ function nodeMessage(node: NodeServer, description: NodeDescription): Message {
   const isSelf = id === node.id;
   return {
     ...{ id, resp, http, grpc, roles, zone, weight, leaving, spare },
+    version: node.level.releaseOf(id)?.version ?? '',
     connected: isSelf || node.peerConnected(id),
     problem: isSelf ? '' : (node.peerProblem(id) ?? ''),
   };
@@ -80,6 +81,7 @@ function statusMessage(node: NodeServer): Message {
     epoch: map?.epoch ?? 0,
     self: node.id,
     version: node.version,
+    level: map === undefined ? 0 : node.level.inUse,
     phase,
     reason,
     ready: node.ready(),
@@ -137,6 +139,7 @@ export const CLUSTER_METHODS: GrpcMethods = {
     const { moves, movedSlotCount, movedBytes } = await node.rebalance(measure, dryRun);
     return { moves: moves.map(transferMessage), movedSlots: movedSlotCount, movedBytes };
   }),
+  RaiseLevel: unary('quoin.cluster|raise-level', async ({ node }) => ({ ...(await node.level.raise()) })),
   PauseMoves: unary('quoin.cluster|pause', async ({ node }, { paused }: { readonly paused: boolean }) => {
     await node.pauseMoves(paused);
     return {};

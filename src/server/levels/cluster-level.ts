@@ -9,6 +9,7 @@
  * A node can still go back between its answer and the decision. It then meets the higher level and stops before it has used
  * anything of it (`base/node-level.ts`).
  */
+
 import { QuoinError } from '../../base/errors.js';
 import { levelOf, type Release } from '../../base/levels.js';
 import type { Logger } from '../../base/logger.js';
@@ -17,6 +18,7 @@ import type { NodeId } from '../../protocol/log-core.js';
 import type { Obstacle } from '../../replication/obstacle.js';
 import type { Topology } from '../../topology/topology.js';
 import type { NodeConfiguration } from '../configuration/types.js';
+import { EarlierReleases } from './earlier-releases.js';
 import { PeerReleases, type PeerReleasesParts, type ReleaseReport } from './peer-releases.js';
 
 /** How often the leader of group 0 asks while a node is down or not ready. */
@@ -46,6 +48,7 @@ export interface RaisedLevel {
 export interface LevelStatus {
   readonly inUse: number;
   readonly report: ReleaseReport;
+  readonly earlierReleases: Pick<EarlierReleases, 'warnings'>;
   /** Undefined: the node has not been heard since this one started. */
   releaseOf(node: NodeId): Release | undefined;
   /** Raises the level to the highest that all nodes speak. Rejects with UPDATE_INCOMPLETE while some node is older or down. */
@@ -54,6 +57,7 @@ export interface LevelStatus {
 
 export class ClusterLevel implements LevelStatus {
   readonly releases: PeerReleases;
+  readonly earlierReleases: EarlierReleases;
   readonly #parts: ClusterLevelParts;
   readonly #life: Readiness;
   /** Infinite: only a person raises the level. */
@@ -65,6 +69,7 @@ export class ClusterLevel implements LevelStatus {
     this.#life = life;
     const keepsMs = cluster.topology === 'managed' ? cluster.raiseLevelAfterMs : Number.POSITIVE_INFINITY;
     this.#keepsUntilMs = parts.clock.monotonicMs() + keepsMs;
+    this.earlierReleases = new EarlierReleases(parts);
     this.releases = new PeerReleases(parts, this);
   }
 

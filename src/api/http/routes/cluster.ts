@@ -180,7 +180,7 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     obstacles: node.obstacles(),
     disk: node.disk(),
     load: { busyShare: gateway.loopUse.share, hottestSlot: node.hottestSlot() ?? null },
-    warnings: gateway.warnings(),
+    warnings: [...gateway.warnings(), ...node.level.earlierReleases.warnings],
     certificateExpiresAt:
       gateway.security === undefined ? null : new Date(gateway.security.expiresAtMs).toISOString(),
     lostRecords: node.counters().lostParts,
