@@ -236,6 +236,7 @@ export class NodeParts {
       ...shared,
       log,
       engines,
+      level,
       loads: this.loads,
       clientClock: new ClientClock(clock, this.time),
       room: this.room,
@@ -248,7 +249,6 @@ export class NodeParts {
       {
         ...replicated,
         disk,
-        level,
         histories: this.histories,
         heartbeats: this.#heartbeats,
         timing: this.#timing,

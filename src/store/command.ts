@@ -107,7 +107,7 @@ export interface ExecutionContext {
   /** The group's time: the leader's clock as recorded in the log (writes), or the leader's present clock (reads). */
   readonly nowMs: number;
   readonly bucketId?: number;
-  /** The level of the command's entry, the same on all replicas: behaviour that has changed depends on it. Absent: the first. */
+  /** Behaviour that has changed depends on it: the level of the command's entry, or outside a log that of the node. Absent: the first. */
   readonly level?: number;
   /** A number that differs between reads: the only randomness for a read. */
   readonly seed?: number;

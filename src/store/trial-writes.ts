@@ -5,6 +5,7 @@
  *
  * Invariant: no stored record changes, and no key counts as used.
  */
+
 import type { KeyPlaces } from '../base/key-places.js';
 import type { EngineRecord } from '../engine/types.js';
 import { checkArity } from './arguments.js';
@@ -13,6 +14,7 @@ import { storedString, stringIn } from './collections/stored-value.js';
 import type { CommandDefinition, ExecutionContext, KeySpace } from './command.js';
 import type { RetentionKeeper } from './retention.js';
 import type { Scripts } from './scripts/scripts.js';
+import type { GroupStateMachine } from './types.js';
 import type { UndoList } from './undo-list.js';
 
 /** What a record costs a script besides its value. */
@@ -28,6 +30,7 @@ export class TrialWrites implements KeySpace, ExecutionContext {
   /** Later than all that is stored. */
   readonly version = Number.MAX_SAFE_INTEGER;
   readonly nowMs: number;
+  readonly level: number;
   readonly scripts: Scripts;
   readonly #keeper: RetentionKeeper;
   /** Stored keys that the commands depend on, as latin-1 strings: evicting them to make room would change the commands' results. */
@@ -37,10 +40,14 @@ export class TrialWrites implements KeySpace, ExecutionContext {
   /** By key, as a latin-1 string; undefined: removed. */
   readonly #written = new Map<string, EngineRecord | undefined>();
 
-  constructor(keeper: RetentionKeeper, nowMs: number, scripts: Scripts) {
+  constructor(
+    keeper: RetentionKeeper,
+    { logTimeMs, level, scripts }: Pick<GroupStateMachine, 'logTimeMs' | 'level' | 'scripts'>,
+  ) {
     this.scripts = scripts;
+    this.level = level;
     this.#keeper = keeper;
-    this.nowMs = nowMs;
+    this.nowMs = logTimeMs;
   }
 
   run({ definition, args }: TriedCommand): void {

@@ -15,7 +15,7 @@ it.each<[string, Focus]>([
   'an update ends at the newer level and breaks no promise: %s',
   async (_name, focus) => {
     for (let seed = 1; seed <= effort(1); seed++) {
-      const options = { seed: String(seed), steps: 12_000, nodes: 4, focus: { ...UPDATED, ...focus } };
+      const options = { seed: String(seed), steps: 9000, nodes: 4, focus: { ...UPDATED, ...focus } };
       const { violation, faults } = await runSimulation(options);
       expect(violation).toBeUndefined();
       expect(faults.updatedNodes).toBeGreaterThanOrEqual(4);

@@ -156,7 +156,7 @@ export class RetentionUpkeep {
     let kept: ReadonlySet<string> = NO_KEYS;
     // A write that does not read stores exactly its arguments.
     if (commands.length > 1 || commands[0]!.definition.inEventualBuckets !== 'write') {
-      const trial = new TrialWrites(keeper, this.#machine.logTimeMs, this.#machine.scripts);
+      const trial = new TrialWrites(keeper, this.#machine);
       for (const command of commands) trial.run(command);
       const { storedBytes, addedBytes } = trial.sizes();
       if (storedBytes > keeper.policy.maxMemoryBytes) return 'denied';

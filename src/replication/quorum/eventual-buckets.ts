@@ -8,8 +8,10 @@
  * - a node that the map marks as forgetful, or that has lost power and acknowledges writes before it syncs them, answers no reads
  *   from its own records until it has been filled (`filling.ts`).
  */
+
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { NodeLevel } from '../../base/node-level.js';
 import { firstTokenOfSlot, slotOf, slotOfToken } from '../../base/slots.js';
 import { type ClusterMap, ordinalsOf } from '../../cluster/map.js';
 import type { FilledReport } from '../../cluster/map-change.js';
@@ -87,6 +89,7 @@ export interface EventualBucketsOptions {
   readonly log: WriteAheadLog;
   readonly engines: EngineHost;
   readonly loads: SlotLoads;
+  readonly level: NodeLevel;
   readonly clientClock: ClientClock;
   readonly settings: QuorumConfiguration;
   readonly membership: Pick<Membership, 'reachable' | 'loadOf'>;
@@ -672,6 +675,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
           keyspace: store.keySpace(bucketId, slots, nowMs),
           nowMs,
           bucketId,
+          level: this.#options.level.inUse,
           seed: this.#options.env.random.integer(2 ** 32),
         },
         args,

@@ -8,8 +8,10 @@
  *   nodes;
  * - commands that read before they write are refused, because concurrent writers would silently lose each other's changes.
  */
+
 import { ERRORS } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { NodeLevel } from '../../base/node-level.js';
 import { slotOf } from '../../base/slots.js';
 import type { Membership } from '../../peers/membership.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -54,6 +56,7 @@ export interface QuorumRouteParts {
   readonly replica: Pick<QuorumReplica, 'submit' | 'beginSubmitted' | 'takesMutations'>;
   readonly queries: Pick<RemoteQueries, 'ask'>;
   readonly loads: SlotLoads;
+  readonly level: Pick<NodeLevel, 'inUse'>;
   readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
   readonly membership: Pick<Membership, 'reachable'>;
   readonly room: DiskRoom;
@@ -96,7 +99,7 @@ class RoutedRead implements QuorumRead {
 
   found(record: QuorumRecord | undefined): void {
     const { definition, args, completion } = this.#request;
-    const reply = answerRead(definition, args, record, this.#parts.buckets.timeMs);
+    const reply = answerRead(definition, args, record, this.#parts.buckets.timeMs, this.#parts.level.inUse);
     this.#parts.loads.noteRead(slotOf(this.key), reply);
     completion.complete(reply);
   }
@@ -268,7 +271,9 @@ export class QuorumRoute implements Route {
     const { definition, args, completion } = request;
     const key = keyOfRead(definition, args);
     if (key === undefined) {
-      completion.complete(answerRead(definition, args, undefined, this.#parts.buckets.timeMs));
+      completion.complete(
+        answerRead(definition, args, undefined, this.#parts.buckets.timeMs, this.#parts.level.inUse),
+      );
       return;
     }
     const replicas = this.#parts.sets.of(this.#group, request.bucket.id, key);
@@ -282,7 +287,7 @@ export class QuorumRoute implements Route {
     const version = request.session?.version;
     // A repeated write must produce the same record, so it must also expire at the same time.
     const writtenAtMs = version === undefined ? this.#parts.buckets.timeMs : versionMs(version);
-    const write = writeOf(definition, args, bucket, writtenAtMs);
+    const write = writeOf(definition, args, bucket, writtenAtMs, this.#parts.level.inUse);
     if (write instanceof ErrorReply) {
       completion.complete(write);
       return;

@@ -35,7 +35,7 @@ export class EarlierReleases {
     logger.error({ address }, this.#warning);
   }
 
-  /** Empty: no such node has tried of late. */
+  /** Empty: no such node has tried recently. */
   get warnings(): readonly string[] {
     return this.#parts.clock.monotonicMs() - this.#metAtMs < GONE_MS ? [this.#warning] : [];
   }

@@ -8,7 +8,9 @@
  *
  * A command's definition says what it may do here (`inEventualBuckets`).
  */
+
 import { invariant } from '../../base/errors.js';
+import { FIRST_LEVEL } from '../../base/levels.js';
 import {
   DELETED_MS,
   type QuorumFailure,
@@ -67,6 +69,7 @@ class WriteRecorder implements KeySpace, ExecutionContext {
   readonly version = 0;
   readonly keyspace = this;
   nowMs = 0;
+  level = FIRST_LEVEL;
   #ttlMs = 0;
   #write: KeyWrite | undefined;
   looked = false;
@@ -150,9 +153,11 @@ export function writeOf(
   args: readonly Buffer[],
   bucket: Pick<BucketDescription, 'name' | 'ttlMs'>,
   nowMs: number,
+  level = FIRST_LEVEL,
 ): KeyWrite | ErrorReply {
   if (definition.inEventualBuckets !== 'write') return refusalOf(definition, bucket);
   recorder.begin(bucket.ttlMs, nowMs);
+  recorder.level = level;
   const reply = definition.execute(recorder, args);
   const write = recorder.take();
   if (recorder.looked) return refusalOf(definition, bucket);
@@ -186,7 +191,9 @@ export function answerRead(
   args: readonly Buffer[],
   record: QuorumRecord | undefined,
   nowMs: number,
+  level = FIRST_LEVEL,
 ): Reply {
+  found.level = level;
   found.hold(keyOfRead(definition, args) ?? NO_VALUE, record, nowMs);
   const reply = definition.execute(found, args);
   found.release();

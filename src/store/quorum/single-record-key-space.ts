@@ -5,6 +5,7 @@
  * A single object serves all reads, one after the other: commands run synchronously and keep no reference to it. It is also their
  * context.
  */
+import { FIRST_LEVEL } from '../../base/levels.js';
 import { slotOf, tokenOf } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/types.js';
 import { isDead, type QuorumRecord } from '../../protocol/quorum/types.js';
@@ -16,6 +17,7 @@ const NO_KEY = Buffer.alloc(0);
 export class SingleRecordKeySpace extends ReadOnlyKeySpace implements ExecutionContext {
   readonly keyspace = this;
   nowMs = 0;
+  level = FIRST_LEVEL;
   #key: Buffer = NO_KEY;
   /** The live record. */
   #record: EngineRecord | undefined;

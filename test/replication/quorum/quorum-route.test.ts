@@ -47,6 +47,7 @@ class Fixture {
 
   constructor() {
     this.route = new QuorumRoute(1, {
+      level: { inUse: 1 },
       replica: this.replica,
       loads: new SlotLoads(0),
       queries: { ask: (to, _group, question) => this.asked.push({ to, question }) },
