@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
+import { variants } from '../support/effort.js';
 import { TIMEOUT_MS } from './planted-bugs.js';
 
 const KEYS_TOGETHER: Focus = {
@@ -20,7 +21,7 @@ const KEYS_TOGETHER: Focus = {
   thinkMeanMs: 10,
 };
 
-it.each(['raft', 'mencius', 'primary'] as const)(
+it.each(variants(['raft', 'mencius', 'primary'] as const))(
   'a %s bucket whose keys live together keeps its promises',
   async (replication) => {
     const focus = { ...KEYS_TOGETHER, replication };

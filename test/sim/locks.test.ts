@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest';
 import { LOCK_MUTATIONS, LOCKED } from '../../sim/lock-mutations.js';
 import { runSimulation } from '../../sim/run.js';
-import { effort } from '../support/effort.js';
+import { effort, variants } from '../support/effort.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
 
-it.each(['raft', 'mencius', 'primary'] as const)(
+it.each(variants(['raft', 'mencius', 'primary'] as const))(
   'no former holder of a lock writes in a %s bucket',
   async (replication) => {
     for (let seed = 1; seed <= effort(1); seed++) {

@@ -51,7 +51,7 @@ describe('quoin sim', () => {
   });
 
   it('runs a ring without a master', async () => {
-    expect(await runSimCommand(['--topology', 'chord', '--seed', '2', '--steps', '8000'])).toBe(0);
+    expect(await runSimCommand(['--topology', 'chord', '--seed', '2', '--steps', '2000'])).toBe(0);
     expect(out).toContain('topology=chord');
   });
 

@@ -2,10 +2,11 @@
 import { describe, expect, it } from 'vitest';
 import { REPLACEMENT_MUTATIONS, REPLACEMENTS } from '../../sim/replacement-mutations.js';
 import { runSimulation } from '../../sim/run.js';
+import { variants } from '../support/effort.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
 
 describe('a cluster whose nodes come back under their ids', () => {
-  it.each(['raft', 'mencius'] as const)(
+  it.each(variants(['raft', 'mencius'] as const))(
     'keeps its promises with %s replication',
     async (replication) => {
       const focus = { ...REPLACEMENTS, replication };

@@ -7,7 +7,7 @@ import { runSimulation } from '../../sim/run.js';
 import { DAMAGED_STORES } from '../../sim/store-mutations.js';
 import type { Focus } from '../../sim/swarm.js';
 import { WATCHED } from '../../sim/watch-mutations.js';
-import { effort } from '../support/effort.js';
+import { effort, variants } from '../support/effort.js';
 
 const TIMEOUT_MS = 240_000;
 const STEPS = effort(2500);
@@ -199,7 +199,7 @@ const KEPT: readonly (readonly [what: string, seed: string, focus: Focus, size: 
 
 describe('a simulated cluster', () => {
   // A campaign runs hundreds of them.
-  it.each(['100', '101'])(
+  it.each(variants(['100', '101']))(
     'keeps its promises under seed %s',
     async (seed) => {
       const result = await runSimulation({ seed, steps: STEPS, nodes: 5 });
@@ -218,7 +218,7 @@ describe('a simulated cluster', () => {
     TIMEOUT_MS,
   );
 
-  it.each([1, 2, 3, 7])(
+  it.each(variants([1, 2, 3, 7], 3))(
     'keeps its promises with %i nodes',
     async (nodes) => {
       const result = await runSimulation({ seed: 'sizes', steps: STEPS, nodes });
@@ -227,7 +227,7 @@ describe('a simulated cluster', () => {
     TIMEOUT_MS,
   );
 
-  it.each(AIMED)(
+  it.each(variants(AIMED, 6))(
     'keeps its promises %s',
     async (_name, focus) => {
       const result = await runSimulation({ seed: '1', steps: STEPS, nodes: 5, focus });

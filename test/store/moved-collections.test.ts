@@ -2,13 +2,17 @@
 import { describe, expect, test } from 'vitest';
 import { patchMethod } from '../../sim/patch.js';
 import { ElementSpace } from '../../src/store/collections/element-space.js';
+import { variants } from '../support/effort.js';
 import { problemOf } from './slot-world.js';
 
 describe('collections in slots that move', () => {
-  test.each(Array.from({ length: 12 }, (_, seed) => seed))(
-    'lose nothing and leave nothing (seed %i)',
-    (seed) =>
-      expect(problemOf(`hashes ${seed}`, { hasHashes: true, losesSlots: seed % 3 === 0 })).toBeUndefined(),
+  test.each(
+    variants(
+      Array.from({ length: 12 }, (_, seed) => seed),
+      3,
+    ),
+  )('lose nothing and leave nothing (seed %i)', (seed) =>
+    expect(problemOf(`hashes ${seed}`, { hasHashes: true, losesSlots: seed % 3 === 0 })).toBeUndefined(),
   );
 
   test.each<readonly [string, () => () => void]>([

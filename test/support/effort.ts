@@ -8,3 +8,8 @@ export function effort(usual: number): number {
 
 /** Does a campaign run? Then searches look everywhere, not only where they find something at once. */
 export const IS_CAMPAIGN = process.env.QUOIN_EFFORT !== undefined;
+
+/** Variants of one test, such as seeds or replications: `npm test` runs the first few, a campaign all. */
+export function variants<Variant>(all: readonly Variant[], usual = 1): readonly Variant[] {
+  return IS_CAMPAIGN ? all : all.slice(0, usual);
+}

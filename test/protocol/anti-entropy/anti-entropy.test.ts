@@ -4,6 +4,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { slotOf, tokenOf } from '../../../src/base/slots.js';
 import { decodeMutations } from '../../../src/protocol/quorum/codec.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
+import { variants } from '../../support/effort.js';
 import { seededRandom } from '../../support/seeded-random.js';
 import { ModelContents } from './model-contents.js';
 import { BUCKET, keyInSlot, RepairPair, versionAt, WALL_START_MS } from './repair-pair.js';
@@ -137,31 +138,35 @@ describe('a comparison of two replicas', () => {
     expect(bytesMoved).toBeLessThan(1500);
   });
 
-  it.each([
+  const differences = [
     { share: 0.05, what: 'overwritten' },
+    { share: 1, what: 'missing' },
     { share: 1, what: 'overwritten' },
     { share: 0.05, what: 'missing' },
-    { share: 1, what: 'missing' },
     { share: 0.05, what: 'deleted' },
-  ])('moves at most three times the bytes that differ: $share of 100,000 keys $what', ({ share, what }) => {
-    const pair = new RepairPair({ initial: contentsOf(100_000) });
-    const random = seededRandom(share * 100);
-    const [first, second] = pair.nodes as [(typeof pair.nodes)[0], (typeof pair.nodes)[0]];
-    let differingBytes = 0;
-    for (let i = 0; i < 100_000; i++) {
-      if (random() >= share) continue;
-      differingBytes += 16 + 64;
-      if (what === 'missing') second.contents.remove(B, key(i));
-      if (what === 'overwritten') second.contents.put(B, key(i), value(i, 1), versionAt(100, i % 64), 0);
-      if (what === 'deleted') second.contents.put(B, key(i), EMPTY, versionAt(100, i % 64), DELETED_MS);
-    }
-    pair.run(1000);
-    expect(first.core.statistics().sessions).toBe(1);
-    expect(first.contents.digests()).toEqual(second.contents.digests());
-    const { bytesMoved } = first.core.statistics();
-    expect(bytesMoved).toBeLessThanOrEqual(3 * differingBytes);
-    expect(pair.largestBytes).toBeLessThanOrEqual(LIMITS.maxFrameBytes);
-  });
+  ];
+  it.each(variants(differences, 2))(
+    'moves at most three times the bytes that differ: $share of 100,000 keys $what',
+    ({ share, what }) => {
+      const pair = new RepairPair({ initial: contentsOf(100_000) });
+      const random = seededRandom(share * 100);
+      const [first, second] = pair.nodes as [(typeof pair.nodes)[0], (typeof pair.nodes)[0]];
+      let differingBytes = 0;
+      for (let i = 0; i < 100_000; i++) {
+        if (random() >= share) continue;
+        differingBytes += 16 + 64;
+        if (what === 'missing') second.contents.remove(B, key(i));
+        if (what === 'overwritten') second.contents.put(B, key(i), value(i, 1), versionAt(100, i % 64), 0);
+        if (what === 'deleted') second.contents.put(B, key(i), EMPTY, versionAt(100, i % 64), DELETED_MS);
+      }
+      pair.run(1000);
+      expect(first.core.statistics().sessions).toBe(1);
+      expect(first.contents.digests()).toEqual(second.contents.digests());
+      const { bytesMoved } = first.core.statistics();
+      expect(bytesMoved).toBeLessThanOrEqual(3 * differingBytes);
+      expect(pair.largestBytes).toBeLessThanOrEqual(LIMITS.maxFrameBytes);
+    },
+  );
 
   it('takes records larger than a frame one at a time', () => {
     const pair = new RepairPair();
