@@ -3,6 +3,7 @@
  * run, and handles their replies.
  */
 import { FIRST_LEVEL, levelOf } from '../base/levels.js';
+import { slotOfToken } from '../base/slots.js';
 import { RecordDamaged } from '../engine/damage.js';
 import { checkArity } from './arguments.js';
 import { Refusal } from './collections/refusal.js';
@@ -15,8 +16,9 @@ import { commandById } from './registry.js';
 import { ErrorReply, type Reply } from './reply.js';
 import { NO_SLOT } from './sessions.js';
 import type { LateCommand } from './slots/late-slots.js';
+import { isForTransactions } from './transaction.js';
 import type { BucketDescription } from './types.js';
-import { allOrNothing } from './undo-list.js';
+import { allOrNothing, FREE } from './undo-list.js';
 
 const NOT_IN_TRANSACTION = ErrorReply.of('NOT_SUPPORTED', 'this command cannot run inside a transaction');
 const NOT_IN_ONE_SLOT = ErrorReply.of('CROSS_SLOT', "Keys in request don't hash to the same slot");
@@ -24,8 +26,6 @@ const NOT_IN_ONE_SLOT = ErrorReply.of('CROSS_SLOT', "Keys in request don't hash 
 /** How reading a key affects a bucket with bounds: it counts as a use, except for commands that only peek. */
 export const COUNTED: UseOptions = { counts: true, hidesIdle: false };
 export const PEEKED: UseOptions = { counts: false, hidesIdle: false };
-
-const FREE = (): void => {};
 
 export function unknownBucket(bucketId: number): ErrorReply {
   return ErrorReply.of('UNKNOWN_BUCKET', `bucket ${bucketId} is not open in this group`);
@@ -133,11 +133,13 @@ export class CommandRunner {
   #runNested(bucketId: number, commandId: number, args: readonly Buffer[]): Reply {
     const definition = commandById(commandId);
     // Replicas of an older release do not know a command of a higher level.
+    const places = this.#buckets.placesOf(bucketId);
     if (definition === undefined || levelOf(definition) > this.level) return NOT_IN_TRANSACTION;
-    if (definition.scope !== 'keys' || definition.name === 'quoin.exec') return NOT_IN_TRANSACTION;
+    if (!isForTransactions(definition, places) || definition.name === 'quoin.exec') return NOT_IN_TRANSACTION;
     const wrongArity = checkArity(definition, args.length);
     if (wrongArity !== undefined) return wrongArity;
-    const slot = slotOfKeys(this.#buckets.placesOf(bucketId), definition, args);
+    const slot =
+      definition.scope === 'keys' ? slotOfKeys(places, definition, args) : slotOfToken(places.firstToken);
     if (slot !== NO_KEYS && slot !== this.slot) return NOT_IN_ONE_SLOT;
     return this.run(bucketId, definition, args, NO_TOKEN, false);
   }

@@ -74,8 +74,8 @@ export interface KeySpace {
   endOfRun?(token: number): number;
   /** The elements of collections; absent where there can be none. */
   openElements?(): Elements;
-  /** From now on the list gets all that is replaced; undefined: not any more. Absent: what is written here is not kept. */
-  keepUndo?(undo: UndoList | undefined): void;
+  /** From now on the list gets all that is replaced; undefined: not any more. Returns the former list. Absent: what is written here is not kept. */
+  keepUndo?(undo: UndoList | undefined): UndoList | undefined;
 }
 
 /** How commands can change the state of their group beyond one bucket's keys. */

@@ -150,9 +150,11 @@ export class BucketKeySpace implements KeySpace {
     return this.#elements;
   }
 
-  keepUndo(undo: UndoList | undefined): void {
+  keepUndo(undo: UndoList | undefined): UndoList | undefined {
+    const former = this.undo;
     this.undo = undo;
     this.#elements?.keepUndo(undo);
+    return former;
   }
 
   /** Puts back what was replaced. Undefined: there was no record. */

@@ -9,12 +9,21 @@
  * the token (varint) that must hold its lock (`locks.ts`), and then continues as format 2. All keys, including watched ones, are in one slot.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
+import type { KeyPlaces } from '../base/key-places.js';
 import type { CommandDefinition } from './command.js';
 import { ErrorReply } from './reply.js';
 
 const FORMAT = 2;
 const FORMAT_WITHOUT_ABSENCE = 1;
 const FORMAT_WITH_TOKEN = 3;
+
+/** Reads over all keys of a bucket. */
+export const WALKS: ReadonlySet<string> = new Set(['dbsize', 'keys', 'randomkey', 'scan']);
+
+/** Returns whether a transaction can hold a command. Where keys are spread, other groups have some of those that a walk reads. */
+export function isForTransactions({ name, scope }: CommandDefinition, places: KeyPlaces): boolean {
+  return scope === 'keys' || (places.areTogether && WALKS.has(name));
+}
 
 /** The condition of a transaction for one key. */
 export interface WatchedKey {

@@ -112,8 +112,10 @@ export class TrialWrites implements KeySpace, ExecutionContext {
     if (record !== undefined) this.putStored(newKey, record.value, record.expiresAtMs);
   }
 
-  keepUndo(undo: UndoList | undefined): void {
+  keepUndo(undo: UndoList | undefined): UndoList | undefined {
+    const former = this.#undo;
     this.#undo = undo;
+    return former;
   }
 
   remove(key: Buffer): boolean {

@@ -1,6 +1,6 @@
 /**
  * What a command, or all commands of a script, have replaced so far. They change the store at once; when they cannot go on, the store gets
- * back what it had. It is kept for scripts, and where records are damaged: elsewhere a command throws only before its first change.
+ * back what it had. It is kept for scripts and their transactions, and where records are damaged: elsewhere a command throws only before its first change.
  */
 import type { EngineRecord } from '../engine/types.js';
 import type { KeySpace } from './command.js';
@@ -30,22 +30,33 @@ export class UndoList {
     this.#replaced.push({ keyspace, key, record });
   }
 
+  /** Takes over what a part of its work has replaced. */
+  include(part: UndoList): void {
+    for (const replaced of part.#replaced) this.#replaced.push(replaced);
+  }
+
   revert(): void {
     for (const { keyspace, key, record } of this.#replaced.reverse()) keyspace.putBack(key, record);
   }
 }
 
-/** Returns the result of `run`. When it throws, the store is as it was before. */
+/** For work that has no limit. */
+export const FREE: Spend = () => {};
+
+/** Returns the result of `run`. When it throws, the store is as it was before. Calls can be nested. */
 export function allOrNothing<Result>(keyspace: KeySpace, spend: Spend, run: () => Result): Result {
   const undo = new UndoList(spend);
   let isDone = false;
-  keyspace.keepUndo?.(undo);
+  const outer = keyspace.keepUndo?.(undo);
   try {
     const result = run();
     isDone = true;
     return result;
   } finally {
+    // What is put back must not enter a list.
     keyspace.keepUndo?.(undefined);
-    if (!isDone) undo.revert();
+    if (isDone) outer?.include(undo);
+    else undo.revert();
+    if (outer !== undefined) keyspace.keepUndo?.(outer);
   }
 }

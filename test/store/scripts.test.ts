@@ -9,8 +9,9 @@ import { encodeRights } from '../../src/store/scripts/script-rights.js';
 import { NO_SCRIPT, SOURCE_FORGOTTEN } from '../../src/store/scripts/scripts.js';
 import { hashOf } from '../../src/store/scripts/sources.js';
 import { encodeFreeze } from '../../src/store/slots/slot-entries.js';
+import { encodeTransaction } from '../../src/store/transaction.js';
 import { ScriptWorld, shown } from '../script/script-world.js';
-import { bucketOf, bytes, TestMachine } from '../support/test-machine.js';
+import { bucketOf, bytes, command, plain, TestMachine } from '../support/test-machine.js';
 
 function callOf(script: string, given: Partial<ScriptCall> = {}): Buffer[] {
   const source = bytes(script);
@@ -69,6 +70,51 @@ describe('the source of a script', () => {
     expect(taker.machine.scripts.knows(hashOf(bytes(INCREMENT)))).toBe(true);
     const later = taker.machine.slotMoves.withoutKnownScripts(given);
     expect(later.length).toBeLessThan(given.length - INCREMENT.length);
+  });
+});
+
+describe('a transaction', () => {
+  type Step = readonly [name: string, args: readonly Buffer[]];
+  const script = (text: string, given?: Partial<ScriptCall>): Step => ['quoin.eval', callOf(text, given)];
+
+  function execute(store: TestMachine, ...steps: readonly Step[]): unknown {
+    const commands = steps.map(([name, args]) => ({ bucketId: 0, definition: command(name), args }));
+    return plain(store.write(command('quoin.exec'), encodeTransaction(bytes('a'), [], commands)));
+  }
+
+  test('makes the sources of its scripts known', () => {
+    const store = new TestMachine();
+    const byHash = script(INCREMENT, { source: undefined });
+    expect(execute(store, script(INCREMENT), byHash)).toEqual([1, 2]);
+    expect(execute(store, byHash)).toEqual([3]);
+  });
+
+  test('has changed nothing when its scripts together do too much', () => {
+    const store = new TestMachine();
+    const long = script('redis.call("RPUSH", "{a}list", #string.rep("x", 2e7))');
+    expect(execute(store, ['set', ['a', '1'].map(bytes)], long)).toEqual(['+OK', null]);
+    const steps: Step[] = [
+      ['append', ['a', '0'].map(bytes)],
+      script(INCREMENT),
+      long,
+      ['del', [bytes('{a}list')]],
+      long,
+    ];
+    expect(execute(store, ...steps)).toMatch(/does too much; it has changed nothing/);
+    expect(
+      [store.run('GET', 'a'), store.run('LINDEX', '{a}list', -1), store.run('LLEN', '{a}list')].map(plain),
+    ).toEqual(['1', '20000000', 1]);
+  });
+
+  test('walks over all keys only where they live together', () => {
+    const steps: Step[] = [script(INCREMENT), ['keys', [bytes('*')]], ['dbsize', []]];
+    expect(execute(new TestMachine({ buckets: [{ ...bucketOf(0), slot: 5 }] }), ...steps)).toEqual([
+      1,
+      ['a'],
+      1,
+    ]);
+    const refused: unknown = expect.stringContaining('cannot run inside a transaction');
+    expect(execute(new TestMachine(), ...steps)).toEqual([1, refused, refused]);
   });
 });
 

@@ -1,5 +1,7 @@
 /** Checks that come before those of a command's keys, and queues the commands of a transaction. */
+import { placesOf } from '../../base/key-places.js';
 import type { ErrorReply } from '../../store/reply.js';
+import { isForTransactions } from '../../store/transaction.js';
 import type { CommandEntry } from './command-entry.js';
 import { NOT_IN_TRANSACTION, notWhileSubscribed, wrongArity } from './messages.js';
 import { refusalOfRights } from './rights.js';
@@ -51,7 +53,10 @@ export function queueCommand(
   // Checking a password takes time on another thread, and EXEC must answer at once.
   if (entry.name === 'auth' && server.access.hasUsers) return NOT_IN_TRANSACTION;
   const { data } = entry;
-  if (entry.inTransaction === 'refused' || (data !== undefined && data.scope !== 'keys'))
+  if (
+    entry.inTransaction === 'refused' ||
+    (data !== undefined && !isForTransactions(data, placesOf(client.bucket)))
+  )
     return NOT_IN_TRANSACTION;
   const refusal = data && refusalOfKeys(client, entry, args, server);
   return refusal ?? transaction.add(client.bucket, entry, args, sizeBytes);

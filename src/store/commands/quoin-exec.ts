@@ -2,13 +2,27 @@
  * quoin.exec routingKey transaction -> the commands' replies, a null array when a watched key has changed, or LOCK_LOST
  *
  * The whole transaction is one command of the log, so no other command runs in between. If one command fails, its reply is the error, and
- * the others still run, as in Redis. Watched keys are compared by version. A key that was absent must have been absent all the time.
+ * the others still run, as in Redis. Only a script that is ended by its limits undoes the whole transaction, which Redis would have carried out.
+ * Watched keys are compared by version. A key that was absent must have been absent all the time.
  */
-import type { CommandDefinition } from '../command.js';
+import { Refusal } from '../collections/refusal.js';
+import type { CommandDefinition, GroupControl } from '../command.js';
 import { LOCK_LOST, Locks } from '../locks.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
-import { parseTransaction } from '../transaction.js';
+import { type DecodedTransaction, parseTransaction } from '../transaction.js';
+import { allOrNothing, FREE } from '../undo-list.js';
+import { quoinEval } from './quoin-eval.js';
+import { quoinEvalRo } from './quoin-eval-ro.js';
+
+/** Throws `Refusal` when a script does too much. */
+function runAll(control: GroupControl, commands: DecodedTransaction['commands']): Reply[] {
+  return commands.map(({ bucketId, commandId, args }) => {
+    const reply = control.execute(bucketId, commandId, args);
+    if (reply instanceof ErrorReply && reply.code === 'SCRIPT_LIMIT') throw new Refusal(reply);
+    return reply;
+  });
+}
 
 export const quoinExec: CommandDefinition = {
   ...ONE_KEY,
@@ -40,9 +54,9 @@ export const quoinExec: CommandDefinition = {
           : control.isAbsentSince(bucketId, key, absentSince);
       if (!isUnchanged) return NULL_ARRAY;
     }
-    const replies: Reply[] = [];
-    for (const command of transaction.commands)
-      replies.push(control.execute(command.bucketId, command.commandId, command.args));
-    return replies;
+    const { commands } = transaction;
+    if (!commands.some(({ commandId }) => commandId === quoinEval.id || commandId === quoinEvalRo.id))
+      return runAll(control, commands);
+    return allOrNothing(context.keyspace, FREE, () => runAll(control, commands));
   },
 };

@@ -14,6 +14,7 @@ import type { CommandDefinition, ExecutionContext } from '../command.js';
 import { NO_KEYS, slotOfKeys } from '../command-keys.js';
 import { commandByName } from '../registry.js';
 import { ErrorReply, type Reply, SimpleString } from '../reply.js';
+import { WALKS } from '../transaction.js';
 import type { PublishedMessage } from './published.js';
 import type { DecodedCall } from './script-call.js';
 import { luaValueOf, type Spend } from './script-replies.js';
@@ -41,8 +42,6 @@ const CONNECTION_COMMANDS =
 const OWN_COMMANDS: ReadonlySet<string> = new Set(['echo', 'ping', 'publish', 'spublish', 'time']);
 
 const PUBLISHING = /^s?publish$/;
-/** Commands over all keys of a bucket. */
-const WALKS: ReadonlySet<string> = new Set(['dbsize', 'keys', 'randomkey', 'scan']);
 
 /** Can scripts call a command, given the right to it? */
 export function isCalledByScripts(name: string): boolean {

@@ -14,10 +14,12 @@ import type { CommandDefinition, ExecutionContext } from '../command.js';
 import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
 import { levelTooLow } from '../command-levels.js';
 import { quoinEval } from '../commands/quoin-eval.js';
+import { quoinExec } from '../commands/quoin-exec.js';
 import { quoinFlushScripts } from '../commands/quoin-flush-scripts.js';
 import { quoinLoadScript } from '../commands/quoin-load-script.js';
 import { commandByName } from '../registry.js';
 import { ErrorReply, type Reply } from '../reply.js';
+import { parseTransaction } from '../transaction.js';
 import { allOrNothing } from '../undo-list.js';
 import { withMessages } from './published.js';
 import {
@@ -67,6 +69,15 @@ export class Scripts {
     if (definition === quoinEval) this.#sources.use(hashOfCall(args), sourceOfCall(args), version);
     else if (definition === quoinLoadScript) this.#sources.use(hashOf(args[0]!), args[0], version);
     else if (definition === quoinFlushScripts) this.#sources.flush(version);
+    else if (definition === quoinExec) this.#followTransaction(args, version);
+  }
+
+  /** Clients send a source once, also inside MULTI, and only its hash from then on. */
+  #followTransaction(args: readonly Buffer[], version: number): void {
+    const transaction = args[1] && parseTransaction(args[1]);
+    if (transaction === undefined || transaction instanceof ErrorReply) return;
+    for (const command of transaction.commands)
+      if (command.commandId === quoinEval.id) this.follow(quoinEval, command.args, version);
   }
 
   /** Does the command rely on a source that the group has forgotten? */

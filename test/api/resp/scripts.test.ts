@@ -49,15 +49,6 @@ describe('scripts', () => {
     ]);
   });
 
-  it('of one transaction share what a script may do', async () => {
-    const client = await (await openServer()).connect();
-    await client.command('MULTI');
-    for (const script of ['return 1', 'while true do end', 'return 2'])
-      await client.command('EVAL', script, '0');
-    const ended = error('ERR the script was ended because it does too much; it has changed nothing');
-    expect(await client.command('EXEC')).toEqual([1, ended, ended]);
-  });
-
   it('publish messages once they have run, also in transactions', async () => {
     const { connect } = await openServer();
     const [subscriber, client] = [await connect(), await connect()];

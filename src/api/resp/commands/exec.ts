@@ -1,4 +1,5 @@
 /** EXEC: see `transaction.ts`. */
+import { EMPTY } from '../../../store/arguments.js';
 import { firstKeyIn, NO_KEYS, SEVERAL_SLOTS } from '../../../store/command-keys.js';
 import { commandByName } from '../../../store/registry.js';
 import { ErrorReply } from '../../../store/reply.js';
@@ -28,8 +29,9 @@ function execute(client: ClientSession, _args: readonly Buffer[], server: Server
 
   const plan = new ExecutionPlan(client, server, transaction, watched);
   const keys = plan.nested.map(({ definition, args }) => firstKeyIn(definition, args));
-  // Commands without a key (OBJECT HELP) can run in any group.
-  const routingKey = keys.find((key) => key !== undefined) ?? watched[0]?.key ?? plan.nested[0]?.args[0];
+  // Any key will do for commands without one: OBJECT HELP runs in any group, and DBSIZE only where all keys share a slot.
+  const anyKey = plan.nested.length > 0 ? EMPTY : undefined;
+  const routingKey = keys.find((key) => key !== undefined) ?? watched[0]?.key ?? anyKey;
   // The store is not needed: all commands run here or have been refused.
   if (routingKey === undefined) return plan.transform([]);
   const redirect = slot === NO_KEYS ? undefined : redirectForKey(client, routingKey, false, server);
