@@ -47,6 +47,7 @@ import type { Mutation } from './mutation.js';
 import type { AnyReplica } from './observe.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
 import { PRIMARY_MUTATIONS } from './primary-mutations.js';
+import { QUEUE_MUTATIONS } from './queue-mutations.js';
 import { REPLACEMENT_MUTATIONS } from './replacement-mutations.js';
 import { REPLICA_MUTATIONS } from './replica-mutations.js';
 import { STORE_MUTATIONS } from './store-mutations.js';
@@ -618,6 +619,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...LOCK_MUTATIONS,
   ...LEVEL_MUTATIONS,
   ...COLLECTION_MUTATIONS,
+  ...QUEUE_MUTATIONS,
 ];
 
 export function mutationByName(name: string): Mutation | undefined {

@@ -56,6 +56,7 @@ import { ALL_INCREMENTS, COUNTER_KEYS, CounterWorkload, SCRIPTED_INCREMENT } fro
 import { EventualWorkload } from './workloads/eventual.js';
 import { type ExpiryJudgement, ExpiryWorkload, STARTED_FOR_MS } from './workloads/expiry.js';
 import { LockWorkload } from './workloads/locks.js';
+import { QUEUE_KEYS, QueueWorkload } from './workloads/queues.js';
 import { RecentReadsWorkload } from './workloads/recent-reads.js';
 import { RegisterWorkload } from './workloads/registers.js';
 import { TICKET_KEYS, TicketWorkload } from './workloads/tickets.js';
@@ -195,6 +196,7 @@ class Run {
       ...COUNTER_KEYS,
       ...accountsOf(swarm),
       ...(swarm.ticketClients > 0 ? TICKET_KEYS : []),
+      ...(swarm.queueClients > 0 ? QUEUE_KEYS : []),
     ];
     this.#slotMoves = new SlotMoves(
       this.#cluster,
@@ -229,6 +231,7 @@ class Run {
       { workload: new WatchWorkload(this.#cluster, counters), clients: swarm.watchClients },
       { workload: new LockWorkload(), clients: swarm.lockClients },
       { workload: new TicketWorkload(), clients: swarm.ticketClients },
+      { workload: new QueueWorkload(this.#cluster), clients: swarm.queueClients },
     ];
     const second = [
       { workload: secondRegisters, clients: swarm.registerClients, bucket: SECOND_BUCKET },

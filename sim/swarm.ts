@@ -101,6 +101,8 @@ export interface Swarm {
   readonly lockClients: number;
   /** Clients that put members into sets and take them out. */
   readonly ticketClients: number;
+  /** Clients that put elements into queues, and wait for them. */
+  readonly queueClients: number;
   /** Size of the history that the default bucket keeps on disk; 0: none. */
   readonly historyBytes: number;
   readonly eventualClients: number;
@@ -238,6 +240,7 @@ function withoutLogs(swarm: Swarm): Swarm {
     watchClients: 0,
     lockClients: 0,
     ticketClients: 0,
+    queueClients: 0,
     secondReplication: '',
     misplaceEveryMs: 0,
     rotEveryMs: 0,
@@ -466,6 +469,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     watchClients: random.fork('watches').pick([0, 0, 0, 3]),
     lockClients: 0,
     ticketClients: 0,
+    queueClients: 0,
     historyBytes: random.fork('history').pick([0, 16 * KIB, 16 * MIB]),
     eventualClients: 2 + eventual.integer(4),
     looseClients: eventual.integer(3),

@@ -1,0 +1,86 @@
+/** Planted bugs in queues and in commands that wait. */
+import { LineKeeper } from '../src/server/waits/line-keeper.js';
+import { Wait } from '../src/server/waits/wait.js';
+import { SortedSet } from '../src/store/collections/sorted-set.js';
+import { StreamGroup } from '../src/store/collections/stream-group.js';
+import { COLLECTIONS } from './collection-mutations.js';
+import type { Mutation } from './mutation.js';
+import { patchMethod } from './patch.js';
+import type { Focus } from './swarm.js';
+
+/** Consumers wait while slots move and are lost, nodes crash, and the network is cut. */
+export const QUEUES: Focus = {
+  ...COLLECTIONS,
+  ticketClients: 0,
+  queueClients: 10,
+  partitionEveryMs: 1500,
+  partitionMeanMs: 300,
+};
+
+export const QUEUE_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'ended-wait-goes-on',
+    sentence: 'A command whose connection has ended stays in line, and takes an element later.',
+    focus: QUEUES,
+    firstSeed: 1,
+    apply: () =>
+      patchMethod(
+        Wait.prototype,
+        'end',
+        () =>
+          function (this: Wait, reply) {
+            this.request.completion.complete(reply);
+          },
+      ),
+  },
+  {
+    name: 'ended-wait-drops-its-element',
+    sentence: 'A command that is ended replies nil at once, although its pop is in flight.',
+    focus: QUEUES,
+    apply: () =>
+      patchMethod(
+        Wait.prototype,
+        'end',
+        (end) =>
+          function (this: Wait, reply) {
+            this.request.completion.complete(reply);
+            end.call(this, reply);
+          },
+      ),
+  },
+  {
+    name: 'pushes-wake-no-client',
+    sentence: 'The leader does not notice that a key with a line has changed.',
+    focus: QUEUES,
+    firstSeed: 1,
+    apply: () => patchMethod(LineKeeper.prototype, 'keyChanged', () => () => {}),
+  },
+  {
+    name: 'waits-stay-with-former-leader',
+    sentence: 'A waiting command does not get in line at a new leader.',
+    focus: QUEUES,
+    firstSeed: 1,
+    apply: () => patchMethod(Wait.prototype, 'follow', () => () => {}),
+  },
+  {
+    name: 'group-forgets-what-it-delivered',
+    sentence: 'A consumer group does not store its last delivered id.',
+    focus: QUEUES,
+    apply: () =>
+      patchMethod(
+        StreamGroup.prototype,
+        'save',
+        (save) =>
+          function (this: StreamGroup) {
+            this.lastId = 0n;
+            save.call(this);
+          },
+      ),
+  },
+  {
+    name: 'popped-member-stays',
+    sentence: 'A pop leaves the member in its sorted set.',
+    focus: QUEUES,
+    apply: () => patchMethod(SortedSet.prototype, 'remove', () => () => true),
+  },
+];

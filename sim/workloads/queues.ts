@@ -1,0 +1,214 @@
+/**
+ * Queues in a list, a sorted set and a stream, whose consumers wait at any node, with time-outs or until they are ended. Each element is
+ * delivered at most once, and is lost only with a taking whose outcome is unknown. A consumer notes what it gets in a hash, and a producer
+ * what it has put in a set: neither loses anything.
+ *
+ * Some *sleepers* wait through all faults for a list that stays empty. At the end each must be woken by a push.
+ */
+import type { RunningWait } from '../../src/server/waits/wait.js';
+import { registeredCommand } from '../../src/store/registry.js';
+import { NULL_ARRAY, NullArray, SetReply } from '../../src/store/reply.js';
+import { SimulationViolation } from '../checkers/violation.js';
+import type { Answer, SimulatedClient } from '../client.js';
+import type { SimulatedCluster } from '../cluster.js';
+import { Underway } from '../underway.js';
+import { itemsOf, QUEUE_KINDS, type QueueKind, type Words, wordOf } from './queue-kinds.js';
+import type { FinalRead, Workload } from './workload.js';
+
+const RECEIPTS = 'queue-receipts';
+const ORDERS = 'queue-orders';
+const SLEEPERS = 'queue-sleepers';
+export const QUEUE_KEYS = [...QUEUE_KINDS.map(({ key }) => key), RECEIPTS, ORDERS, SLEEPERS];
+
+const MOST_SLEEPERS = 4;
+/** Less than the interval at which waits are renewed, which would hide a lost wake-up. */
+const WOKEN_WITHIN_MS = 4000;
+/** A wait has to end by itself, or with its process. */
+const NEVER_MS = 1e9;
+
+interface Queue {
+  readonly kind: QueueKind;
+  /** Acknowledged, and not taken as far as is known. */
+  readonly inside: Set<string>;
+  /** Putting them may have happened or not. */
+  readonly doubtful: Set<string>;
+  readonly taken: Set<string>;
+  /** Takings without an answer: each may have removed one element. */
+  unknownTakings: number;
+}
+
+export class QueueWorkload implements Workload {
+  readonly name = 'queues';
+  operations = 0;
+  readonly #cluster: SimulatedCluster;
+  readonly #queues: readonly Queue[] = QUEUE_KINDS.map((kind) => ({
+    kind,
+    inside: new Set(),
+    doubtful: new Set(),
+    taken: new Set(),
+    unknownTakings: 0,
+  }));
+  /** The elements whose notes were acknowledged. */
+  readonly #receipts = new Set<string>();
+  readonly #orders = new Set<string>();
+  #sleepers = 0;
+
+  constructor(cluster: SimulatedCluster) {
+    this.#cluster = cluster;
+  }
+
+  operate(client: SimulatedClient, done: () => void): void {
+    this.operations++;
+    if (this.#sleepers < MOST_SLEEPERS) {
+      this.#sleepers++;
+      this.#wait(client, ['blpop', SLEEPERS, '0'], undefined, () => this.#sleepers--);
+    }
+    const queue = client.random.pick(this.#queues);
+    if (client.random.chance(0.45)) this.#put(client, queue, done);
+    else this.#take(client, queue, done);
+  }
+
+  #put(client: SimulatedClient, { kind, inside, doubtful }: Queue, done: () => void): void {
+    const element = `element-${this.operations}`;
+    const [command, ...args] = kind.put(element, this.operations);
+    doubtful.add(element);
+    client.write(command, args, (answer) => {
+      if (answer.kind === 'maybe') return done();
+      if (doubtful.delete(element) && answer.kind === 'reply') inside.add(element);
+      client.write('sadd', [ORDERS, element], (noted) => {
+        if (noted.kind === 'reply') this.#orders.add(element);
+        done();
+      });
+    });
+  }
+
+  #take(client: SimulatedClient, queue: Queue, done: () => void): void {
+    const { kind } = queue;
+    const timeoutMs = client.random.pick([0, 0, 1, 30, 200]);
+    const endAfterMs = timeoutMs === 0 ? client.random.exponential(client.random.pick([3, 100])) : undefined;
+    queue.unknownTakings++;
+    this.#wait(client, kind.take(timeoutMs, client.id), endAfterMs, (answer) => {
+      if (answer.kind !== 'maybe') queue.unknownTakings--;
+      if (answer.kind === 'reply' && !(answer.reply instanceof NullArray))
+        this.#taken(client, queue, kind.elementIn(answer.reply), done);
+      else if (answer.kind === 'failed' && kind.creation !== undefined)
+        client.write(kind.creation[0], kind.creation.slice(1), done);
+      else done();
+    });
+  }
+
+  #taken(client: SimulatedClient, queue: Queue, element: string, done: () => void): void {
+    const isKnown = queue.inside.delete(element) || queue.doubtful.delete(element);
+    if (!isKnown) this.#fail(`${element} was taken from ${queue.kind.key}, where it could not be`);
+    queue.taken.add(element);
+    client.write('hincrby', [RECEIPTS, element, '1'], (answer) => {
+      if (answer.kind === 'reply') this.#receipts.add(element);
+      done();
+    });
+  }
+
+  /** Lets a command wait at any node. After `endAfterMs` it is ended, as by the end of its connection. */
+  #wait(
+    client: SimulatedClient,
+    [name, ...args]: Words,
+    endAfterMs: number | undefined,
+    done: (answer: Answer) => void,
+  ): void {
+    const cluster = this.#cluster;
+    const nodes = cluster.running();
+    const node = nodes.length === 0 ? undefined : client.random.pick(nodes);
+    const server = node?.server;
+    const bucket = server?.bucketByName(client.bucket);
+    if (node === undefined || server === undefined || bucket === undefined) {
+      client.later(0, () => done({ kind: 'failed', reply: undefined }));
+      return;
+    }
+    const patience = { clientTimeoutMs: NEVER_MS, later: cluster.later.bind(cluster) };
+    const completion = new Underway(patience, node, done);
+    let wait: RunningWait | undefined;
+    cluster.within(node.id, () => {
+      wait = server.wait({
+        definition: registeredCommand(name),
+        bucket,
+        args: args.map((word) => Buffer.from(word)),
+        completion,
+        consistency: 'linearizable',
+        ordered: false,
+        session: undefined,
+      });
+    });
+    if (endAfterMs === undefined) return;
+    client.later(endAfterMs, () => {
+      if (node.server === server) cluster.within(node.id, () => wait?.end(NULL_ARRAY));
+    });
+  }
+
+  finalReads(): readonly FinalRead[] {
+    if (this.operations === 0) return [];
+    const rests = this.#queues.map(
+      (queue): FinalRead =>
+        (client, done) =>
+          queue.kind.readRest(client, (rest) => {
+            if (rest !== undefined) this.#judge(queue, new Set(rest));
+            done(rest !== undefined);
+          }),
+    );
+    return [
+      ...rests,
+      (client, done) => this.#readReceipts(client, done),
+      (client, done) => this.#readOrders(client, done),
+      (client, done) => this.#wakeSleepers(client, done),
+    ];
+  }
+
+  #judge({ kind, inside, taken, unknownTakings }: Queue, rest: ReadonlySet<string>): void {
+    const lost = [...inside].filter((element) => !rest.has(element));
+    const back = [...taken].filter((element) => rest.has(element));
+    if (lost.length > unknownTakings || back.length > 0)
+      this.#fail(
+        `${kind.key} lacks ${lost.length} elements after ${unknownTakings} doubtful takings, and has ${back.length} that were taken`,
+      );
+  }
+
+  #readReceipts(client: SimulatedClient, done: (answered: boolean) => void): void {
+    const elements = [...this.#receipts];
+    client.read('hmget', [RECEIPTS, ...elements, 'none'], (answer) => {
+      if (answer.kind !== 'reply') return done(false);
+      const counts = itemsOf(answer.reply).map(wordOf);
+      const wrong = elements.filter((_, index) => counts[index] !== '1');
+      if (wrong.length > 0) this.#fail(`the receipts of ${wrong.join(', ')} are lost, or counted twice`);
+      done(true);
+    });
+  }
+
+  #readOrders(client: SimulatedClient, done: (answered: boolean) => void): void {
+    client.read('smembers', [ORDERS], (answer) => {
+      if (answer.kind !== 'reply') return done(false);
+      const members = new Set(answer.reply instanceof SetReply ? answer.reply.members.map(wordOf) : []);
+      const lost = [...this.#orders].filter((element) => !members.has(element));
+      if (lost.length > 0) this.#fail(`the orders of ${lost.join(', ')} are lost`);
+      done(true);
+    });
+  }
+
+  #wakeSleepers(client: SimulatedClient, done: (answered: boolean) => void): void {
+    client.write('rpush', [SLEEPERS, ...Array<string>(MOST_SLEEPERS).fill('wake')], (answer) => {
+      if (answer.kind !== 'reply') return done(false);
+      const deadlineMs = client.nowMs + WOKEN_WITHIN_MS;
+      const look = (): void => {
+        if (this.#sleepers === 0) done(true);
+        else if (client.nowMs < deadlineMs) client.later(20, look);
+        else this.#fail(`${this.#sleepers} clients still wait ${WOKEN_WITHIN_MS} ms after a push`);
+      };
+      look();
+    });
+  }
+
+  #fail(problem: string): never {
+    throw new SimulationViolation('queues', problem);
+  }
+
+  check(): void {
+    // Checked during the run.
+  }
+}
