@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import fastifyLimit from '@fastify/rate-limit';
 import { ThrottlerStorageRedisService } from '@nest-lab/throttler-storage-redis';
+import Bottleneck from 'bottleneck';
 import express from 'express';
 import { rateLimit } from 'express-rate-limit';
 import Fastify from 'fastify';
@@ -31,6 +32,21 @@ async function consume(limiter) {
 }
 
 export default {
+  async bottleneck(place) {
+    const options = { id: place.name, datastore: 'ioredis', clientOptions: place.options, reservoir: 3 };
+    const limiters = [new Bottleneck(options), new Bottleneck(options)];
+    for (const limiter of limiters) {
+      place.atEnd(() => limiter.disconnect());
+      await limiter.ready();
+    }
+    let number = 0;
+    const request = async () => {
+      const limiter = limiters[number++ % 2];
+      return (await limiter.check()) ? limiter.schedule(async () => 200) : 429;
+    };
+    assert.deepEqual(await fiveTimes(request), STATUSES);
+  },
+
   async 'rate-limiter-flexible'(place) {
     const clients = {
       ioredis: { storeClient: place.ioredis({ enableOfflineQueue: false, lazyConnect: true }) },

@@ -1,6 +1,6 @@
 /** Locks: while one has a lock, others are refused. */
 import assert from 'node:assert/strict';
-import { Mutex, RedlockMutex } from 'redis-semaphore';
+import { Mutex, RedlockMutex, Semaphore } from 'redis-semaphore';
 import Redlock from 'redlock';
 
 const LONG_MS = 600_000;
@@ -26,6 +26,7 @@ export default {
     const mutexes = [
       () => new Mutex(redis, `${place.name}:one`, options),
       () => new RedlockMutex([redis], `${place.name}:several`, options),
+      () => new Semaphore(redis, `${place.name}:counted`, 1, options),
     ];
     for (const create of mutexes) {
       const [first, second] = [create(), create()];

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { createAdapter, createShardedAdapter } from '@socket.io/redis-adapter';
 import { Emitter } from '@socket.io/redis-emitter';
+import { createAdapter as createStreamsAdapter } from '@socket.io/redis-streams-adapter';
 import 'reflect-metadata';
 import { Logger } from '@nestjs/common';
 import { ClientRedis, ServerRedis } from '@nestjs/microservices';
@@ -57,6 +58,20 @@ export default {
         createShardedAdapter(publisher, subscriber, { channelPrefix }),
       ),
     );
+  },
+
+  async '@socket.io/redis-streams-adapter'(place) {
+    const options = { streamName: place.name, channelPrefix: place.name };
+    const servers = await socketServers(place, (client) => createStreamsAdapter(client, options));
+    // An adapter gets what is sent after it has begun to read, and does not tell when that is.
+    for (const [{ io }, { client }] of [servers, [...servers].reverse()]) {
+      let greeting;
+      await hears(client, 'hello', () => {
+        greeting = setInterval(() => io.emit('hello'), 50);
+      });
+      clearInterval(greeting);
+    }
+    await talk(servers);
   },
 
   async '@socket.io/redis-emitter'(place) {

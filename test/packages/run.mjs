@@ -8,8 +8,16 @@
 import { createInterface } from 'node:readline';
 import { Place } from './place.mjs';
 
-const FILES = ['./caches.mjs', './limits.mjs', './locks.mjs', './messages.mjs', './sessions.mjs'];
-const TIMEOUT_MS = 60_000;
+const FILES = [
+  './caches.mjs',
+  './limits.mjs',
+  './locks.mjs',
+  './messages.mjs',
+  './queues.mjs',
+  './sessions.mjs',
+];
+/** A campaign also has large queues. */
+const TIMEOUT_MS = process.env.QUOIN_EFFORT === undefined ? 60_000 : 300_000;
 
 const programs = {};
 // One after the other, since some CommonJS packages require ES modules, which must not be half loaded then.

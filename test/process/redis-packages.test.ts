@@ -1,13 +1,18 @@
 /** Packages made for Redis, each in a bucket of its own of one cluster. `docs/redis-libraries.md` lists them. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type RunningProcess, startProcess } from '../../bench/support/processes.js';
 import { SPREAD_KEYS } from '../../bench/support/quoin-cluster.js';
+import { cleanUp, end, ROOT, runNode } from '../support/applications.js';
+import { IS_CAMPAIGN } from '../support/effort.js';
 import { INSTALL_TIMEOUT_MS } from '../support/installation.js';
-import { QuoinCluster } from '../support/local-cluster.js';
+import { type ClusterNode, QuoinCluster } from '../support/local-cluster.js';
 import { FOLDER, installedVersions, installPackages, listedPackages } from '../support/redis-packages.js';
 
-const ROUND_TIMEOUT_MS = 90_000;
+/** A campaign also has large queues. */
+const ROUND_TIMEOUT_MS = IS_CAMPAIGN ? 330_000 : 90_000;
 const PACKAGES = listedPackages();
 
 interface Answer {
@@ -20,38 +25,43 @@ interface Answer {
 
 let cluster: QuoinCluster;
 let programs: RunningProcess;
-/** Address and bucket of each package. */
-const places: Record<string, string> = {};
+/** The number of each package's bucket. */
+const buckets = new Map<string, number>();
+/** The slot of BullMQ's bucket, whose leader is killed. */
+let queuesSlot: number;
 
 beforeAll(async () => {
   await installPackages();
   // Cluster clients find leaders on several nodes.
   cluster = await QuoinCluster.start({ args: SPREAD_KEYS });
   programs = await startProcess(process.execPath, [join(FOLDER, 'run.mjs')]);
-  const [{ http, resp }] = cluster.nodes as [(typeof cluster.nodes)[0]];
+  const [{ http }] = cluster.nodes as [(typeof cluster.nodes)[0]];
   for (const [index, { name, keys }] of PACKAGES.entries()) {
     const answer = await fetch(`http://${http}/v1/buckets`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ name: `package-${index}`, replication: 'raft', engine: 'memory', keys }),
     });
-    const { id } = (await answer.json()) as { readonly id: number };
-    places[name] = `redis://${resp}/${id}`;
+    const { id, slot } = (await answer.json()) as { readonly id: number; readonly slot: number };
+    buckets.set(name, id);
+    if (name === 'bullmq') queuesSlot = slot;
   }
 }, INSTALL_TIMEOUT_MS);
 
 afterAll(async () => {
+  await cleanUp();
   await programs?.stop();
   await cluster?.stop();
 });
 
-/** Runs all programs at the same time. Returns what was wrong. */
-async function play(round: number): Promise<Readonly<Record<string, unknown>>> {
+/** Runs all programs at the same time, connected to this node. Returns what was wrong. */
+async function play(round: number, { resp }: ClusterNode): Promise<Readonly<Record<string, unknown>>> {
   const problems: Record<string, unknown> = {};
   programs.onLine((line) => {
     const answer = JSON.parse(line) as Answer;
     if (answer.round === round && answer.problem !== undefined) problems[answer.name!] = answer.problem;
   });
+  const places = Object.fromEntries([...buckets].map(([name, id]) => [name, `redis://${resp}/${id}`]));
   programs.write(`${JSON.stringify({ round, places })}\n`);
   const last = await programs.line((line) => line.startsWith(`{"round":${round},"isOver"`), ROUND_TIMEOUT_MS);
   const { stray = [] } = JSON.parse(last) as Answer;
@@ -67,14 +77,32 @@ test('the page lists what is tested, with its version', async () => {
     expect(`${name} ${versions[name]}`).toContain(`${name} ${version}.`);
 });
 
-test('all of them work', async () => {
-  expect(await play(1)).toEqual({});
-});
+test(
+  'all of them work',
+  async () => {
+    expect(await play(1, cluster.nodes[0]!)).toEqual({});
+  },
+  2 * ROUND_TIMEOUT_MS,
+);
 
-test('all of them work while a leader is killed', async () => {
-  const [connected, killed] = cluster.nodes as [(typeof cluster.nodes)[0], (typeof cluster.nodes)[0]];
-  expect((await cluster.slots(connected.id)).map(({ leader }) => leader)).toContain(killed.resp);
-  const played = play(2);
-  await cluster.kill(killed);
-  expect(await played).toEqual({});
+test(
+  'all of them work while a leader is killed',
+  async () => {
+    const killed = (await cluster.leaderOfSlot(queuesSlot))!;
+    const played = play(2, cluster.nodes.find((node) => node !== killed)!);
+    await cluster.kill(killed);
+    expect(await played).toEqual({});
+  },
+  2 * ROUND_TIMEOUT_MS,
+);
+
+test('the program of the page on queues runs, and prints what its comments say', async () => {
+  const page = readFileSync(join(ROOT, 'docs', 'queues.md'), 'utf8');
+  const code = [...page.matchAll(/^```ts\n(.*?)^```/gms)].map(([, part = '']) => part).join('');
+  const printed = [...code.matchAll(/^console\.log\(.*; \/\/ (.*)$/gm)].map(([, line]) => line);
+  // The packages are installed in a folder of their own, which does not have Quoin.
+  const built = code.replace("'quoin'", `'${pathToFileURL(join(ROOT, 'dist', 'src', 'index.js')).href}'`);
+  const program = await runNode(['--input-type=module', '-e', built], { directory: FOLDER });
+  expect([await end(program), program.output().trim().split('\n')]).toEqual([0, printed]);
+  expect(printed).toHaveLength(3);
 });

@@ -1,0 +1,70 @@
+/** A queue of BullMQ for one case, with its workers and events. All are closed when the program is over. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
+
+const LOOK_EVERY_MS = 25;
+const PATIENCE_MS = process.env.QUOIN_EFFORT === undefined ? 50_000 : 250_000;
+
+/** Waits until `read` gives something true. */
+export async function until(what, read) {
+  const deadlineMs = performance.now() + PATIENCE_MS;
+  while (!(await read())) {
+    if (performance.now() > deadlineMs) throw new Error(`waited in vain until ${what}`);
+    await sleep(LOOK_EVERY_MS);
+  }
+}
+
+export class Scene {
+  #place;
+  #options;
+  /** Errors that BullMQ has only emitted. */
+  errors = [];
+
+  constructor(place, number) {
+    this.#place = place;
+    this.name = `${place.name.replace(':', '-')}-${number}`;
+    this.redis = place.ioredis({ maxRetriesPerRequest: null });
+    this.#options = { connection: this.redis };
+    this.queue = this.otherQueue(this.name);
+  }
+
+  #keep(part) {
+    part.on('error', (error) => this.errors.push(error));
+    this.#place.atEnd(() => part.close(true));
+    return part;
+  }
+
+  otherQueue(name, options = {}) {
+    return this.#keep(new Queue(name, { ...this.#options, ...options }));
+  }
+
+  /** Without `work` the case takes the jobs by itself. */
+  worker(work, options = {}, name = this.name) {
+    // A worker that is not woken looks again after this many seconds: later than the case may take.
+    return this.#keep(new Worker(name, work, { ...this.#options, drainDelay: 600, ...options }));
+  }
+
+  /** They begin with the first event of the queue. */
+  events(options = {}) {
+    return this.#keep(new QueueEvents(this.name, { ...this.#options, lastEventId: '0', ...options }));
+  }
+
+  flows() {
+    return this.#keep(new FlowProducer(this.#options));
+  }
+
+  /** Adds jobs whose data are their numbers. `optionsOf` gets that number. */
+  add(count, optionsOf = () => ({})) {
+    return this.queue.addBulk(
+      Array.from({ length: count }, (_, number) => ({ name: 'job', data: number, opts: optionsOf(number) })),
+    );
+  }
+
+  untilCount(state, count, queue = this.queue) {
+    return until(`${count} jobs are ${state}`, async () => (await queue.getJobCountByTypes(state)) === count);
+  }
+
+  keys() {
+    return this.redis.keys(`bull:${this.name}:*`);
+  }
+}
