@@ -32,6 +32,7 @@ export type {
   Transaction,
   WriteOptions,
 } from './client/bucket.js';
+export type * from './client/collections/stream-types.js';
 export type * from './client/collections/types.js';
 export type {
   ElectionOptions,

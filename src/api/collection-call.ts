@@ -17,6 +17,7 @@ import {
   ErrorReply,
   isArrayReply,
   MapReply,
+  NestedMapReply,
   NullArray,
   PairsReply,
   type Reply,
@@ -93,6 +94,7 @@ export function plainReplyOf(reply: Reply): PlainReply {
   if (reply instanceof SimpleString) return Buffer.from(reply.text);
   if (reply instanceof SetReply) return reply.members.map(plainReplyOf);
   if (reply instanceof PairsReply) return reply.pairs.flat().map(plainReplyOf);
+  if (reply instanceof NestedMapReply) return reply.entries.map(plainReplyOf);
   if (reply instanceof MapReply) return reply.entries.flat().map(plainReplyOf);
   if (reply instanceof ErrorReply) throw errorOfReply(reply);
   throw new QuoinError('INTERNAL', 'a reply of an unexpected shape');

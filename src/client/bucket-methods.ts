@@ -19,11 +19,13 @@ import {
 import type { Changes, WatchOptions } from './changes.js';
 import { TEXT } from './collections/codecs.js';
 import { CollectionKey } from './collections/collection-key.js';
-import type { CollectionCommand, CommandRunner } from './collections/command.js';
+import type { CollectionCommand, CommandRunner, CommandWords } from './collections/command.js';
 import { BucketHash } from './collections/hash.js';
 import { BucketList } from './collections/list.js';
 import { BucketSet } from './collections/set.js';
 import { BucketSortedSet } from './collections/sorted-set.js';
+import { BucketStream } from './collections/stream.js';
+import type { StreamHandle } from './collections/stream-types.js';
 import type { HashHandle, ListHandle, SetHandle, SortedSetHandle } from './collections/types.js';
 import { Computations } from './computations.js';
 import { CheckedBucket } from './json-bucket.js';
@@ -89,6 +91,7 @@ export abstract class BucketMethods implements TransactionalBucket, LockPlaces, 
 
   abstract commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean>;
   abstract runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply>;
+  abstract awaitTurn(command: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean>;
 
   abstract get closing(): AbortSignal | undefined;
   abstract takePlace(name: Buffer, wish: PlaceWish, signal: AbortSignal): Promise<LockPlace>;
@@ -139,6 +142,10 @@ export abstract class BucketMethods implements TransactionalBucket, LockPlaces, 
 
   sortedSet(key: Bytes): SortedSetHandle {
     return new BucketSortedSet(new CollectionKey(this, key), TEXT);
+  }
+
+  stream(key: Bytes): StreamHandle {
+    return new BucketStream(new CollectionKey(this, key), TEXT);
   }
 
   async lock<Result>(name: Bytes, work: Work<Result>, options?: LockOptions): Promise<Result> {

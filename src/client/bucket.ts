@@ -9,6 +9,7 @@
  */
 import { QuoinError } from '../base/errors.js';
 import type { Changes, WatchOptions } from './changes.js';
+import type { StreamHandle } from './collections/stream-types.js';
 import type { HashHandle, ListHandle, SetHandle, SortedSetHandle } from './collections/types.js';
 import type { Bytes, CallOptions, ChangeOptions } from './inputs.js';
 import type {
@@ -182,6 +183,7 @@ export interface Bucket {
   list(key: Bytes): ListHandle;
   setOf(key: Bytes): SetHandle;
   sortedSet(key: Bytes): SortedSetHandle;
+  stream(key: Bytes): StreamHandle;
   /**
    * Keys as text, in no particular order. A key that is there throughout is seen at least once; one that comes or goes
    * meanwhile may or may not be. Bytes that are not valid UTF-8 become replacement characters: see `scanBytes`. In an

@@ -20,6 +20,7 @@ export type {
   WriteOptions,
 } from './bucket.js';
 export { type Client, type ConnectOptions, connect } from './client.js';
+export type * from './collections/stream-types.js';
 export type * from './collections/types.js';
 export type {
   ElectionOptions,

@@ -31,8 +31,9 @@ import type { Call } from './call.js';
 import type { Caller } from './caller.js';
 import { ChangeIterator, type Changes, type WatchOptions } from './changes.js';
 import { ChangesCall } from './changes-call.js';
-import type { CollectionCommand } from './collections/command.js';
+import type { CollectionCommand, CommandWords } from './collections/command.js';
 import { CollectionCommandCall } from './collections/command-call.js';
+import { TurnCall } from './collections/turn-call.js';
 import { CommitCall } from './commit-call.js';
 import { EntriesCall, type EntriesPage } from './entries-call.js';
 import { BucketWords, EntryCall, ReadCall, type ReadChoice, RemoveCall, WriteCall } from './key-call.js';
@@ -168,6 +169,13 @@ export class KeyBucket extends BucketMethods {
   async runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
     const token = command.isWrite ? tokenOf(options) : undefined;
     return await this.#caller.run(new CollectionCommandCall(this.#words, command, token), options?.signal);
+  }
+
+  awaitTurn(command: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean> {
+    return this.#caller.wait(
+      (longestMs) => new TurnCall(this.name, command, Math.min(waitMs, longestMs)),
+      signal,
+    );
   }
 
   async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {

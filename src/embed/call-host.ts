@@ -7,6 +7,7 @@
 
 import { changedKeys } from '../api/changed-keys.js';
 import { collectionCallOf, plainReplyOf } from '../api/collection-call.js';
+import { awaitTurn } from '../api/collection-turn.js';
 import { refusalOfToken, submitUnder } from '../api/fenced-writes.js';
 import { errorOfReply } from '../api/gateway.js';
 import { LockQueue } from '../api/lock-queue.js';
@@ -22,6 +23,7 @@ import type { BucketDescription } from '../store/types.js';
 import {
   type Answered,
   AnswerWriter,
+  AWAIT_TURN,
   type Call,
   CHANGED,
   type CommandName,
@@ -139,9 +141,16 @@ export class CallHost {
         return this.#takePlace(call, bucket);
       case LEAVE_PLACE:
         return this.#leavePlace(call, bucket);
+      case AWAIT_TURN:
+        return this.#awaitTurn(call, bucket);
       default:
         return undefined;
     }
+  }
+
+  async #awaitTurn({ args }: Call, bucket: BucketDescription): Promise<Answered> {
+    const call = collectionCallOf(args.slice(1), { bucket, token: undefined, limits: this.#limits });
+    return Number(await awaitTurn(this.#node, { bucket, call, waitMs: Number(args[0]) }));
   }
 
   async #takePlace({ args }: Call, bucket: BucketDescription): Promise<Answered> {

@@ -35,7 +35,7 @@ import {
   changeOf,
   type WatchOptions,
 } from '../client/changes.js';
-import type { CollectionCommand } from '../client/collections/command.js';
+import type { CollectionCommand, CommandWords } from '../client/collections/command.js';
 import { Computations } from '../client/computations.js';
 import type { LockPlace, PlaceWish } from '../client/locks/lock-places.js';
 import type { ChangedKeys } from '../client/near-cache/changed-keys.js';
@@ -45,6 +45,7 @@ import type { QuorumChoice } from '../replication/request.js';
 import { rangeAnswerOf, rangeArguments } from '../store/range-query.js';
 import {
   type Answered,
+  AWAIT_TURN,
   CHANGED,
   type CommandName,
   FENCED,
@@ -105,8 +106,9 @@ function isCode(error: unknown, code: ErrorCode): boolean {
   return error instanceof QuoinError && error.code === code;
 }
 
-/** How long the node waits for a change before it answers without one. */
-const WATCH_MS = Buffer.from('10000');
+/** How long the node waits for a change or an element before it answers without one. */
+const LONGEST_WAIT_MS = 10_000;
+const WATCH_MS = Buffer.from(String(LONGEST_WAIT_MS));
 
 export class EmbeddedBucket extends BucketMethods {
   readonly name: string;
@@ -173,9 +175,16 @@ export class EmbeddedBucket extends BucketMethods {
 
   async runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<Answered> {
     const words = [Buffer.from(command.name), ...command.args];
-    return await (command.isWrite
-      ? this.#change(WRITE_COLLECTION, words, options)
-      : this.#call(READ_COLLECTION, words, options));
+    if (command.isWrite) return await this.#change(WRITE_COLLECTION, words, options);
+    if (command.isBulky !== true) return await this.#call(READ_COLLECTION, words, options);
+    // A loop goes on when a node of the cluster stops.
+    options?.signal?.throwIfAborted();
+    return await this.#wait(READ_COLLECTION, words, options?.signal ?? NEVER);
+  }
+
+  async awaitTurn({ name, args }: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean> {
+    const head = [String(Math.min(waitMs, LONGEST_WAIT_MS)), name].map((word) => Buffer.from(word));
+    return (await this.#wait(AWAIT_TURN, [...head, ...args], signal)) === 1;
   }
 
   async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {

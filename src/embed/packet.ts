@@ -44,19 +44,22 @@ export const FENCED = 'fenced';
 /** Stand for a command that reads a collection, and for one that changes it (name of the command, its arguments). */
 export const READ_COLLECTION = 'read-collection';
 export const WRITE_COLLECTION = 'write-collection';
+/** Stands for a command: waits until a blocking one would get something (milliseconds, name of that command, its arguments). */
+export const AWAIT_TURN = 'await-turn';
 
 /** What a bucket handle asks for, commands of the store and those that stand for one; a call has their index in this list. */
 export const COMMANDS = [
   ...(['quoin.get', 'quoin.put', 'quoin.delete', 'quoin.list', 'quoin.range', 'quoin.exec'] as const),
   ...(['exists', 'getdel', 'incrby', 'persist', 'pexpire'] as const),
-  ...([WATCH, TAKE_PLACE, LEAVE_PLACE, FENCED, CHANGED, READ_COLLECTION, WRITE_COLLECTION] as const),
+  ...([WATCH, TAKE_PLACE, LEAVE_PLACE, FENCED, CHANGED] as const),
+  ...([READ_COLLECTION, WRITE_COLLECTION, AWAIT_TURN] as const),
 ];
 export type CommandName = (typeof COMMANDS)[number];
 
 /** A place in a queue whose client does not know of it ends by itself. */
 const READS: ReadonlySet<CommandName> = new Set([
   ...(['quoin.get', 'quoin.list', 'quoin.range', 'exists'] as const),
-  ...([WATCH, TAKE_PLACE, LEAVE_PLACE, CHANGED, READ_COLLECTION] as const),
+  ...([WATCH, TAKE_PLACE, LEAVE_PLACE, CHANGED, READ_COLLECTION, AWAIT_TURN] as const),
 ]);
 
 export function isWrite(command: CommandName): boolean {

@@ -18,7 +18,7 @@ import type { GroupStatus } from '../replication/log/group-status.js';
 import type { Obstacle } from '../replication/obstacle.js';
 import type { TurnParticipant } from '../replication/pump.js';
 import type { EventualStatistics } from '../replication/quorum/statistics.js';
-import type { Request } from '../replication/request.js';
+import type { Request, Route } from '../replication/request.js';
 import { refusalAtLevel } from '../store/command-levels.js';
 import { replicasAwaited } from '../store/replication/primary.js';
 import type { HottestSlot } from '../store/slots/slot-loads.js';
@@ -141,7 +141,7 @@ export class Node implements NodeServer {
     }
   }
 
-  wait(request: Request): RunningWait | undefined {
+  wait(request: Request, route: Route = this): RunningWait | undefined {
     const { waits, level } = this.#parts;
     // `submit` refuses these.
     if (this.#life.phase !== 'serving' || !this.#coordinates || levelOf(request.definition) > level.inUse) {
@@ -149,7 +149,7 @@ export class Node implements NodeServer {
       return undefined;
     }
     this.#life.noteActivity();
-    return waits.open(request, this);
+    return waits.open(request, route);
   }
 
   invite(participant: TurnParticipant): void {

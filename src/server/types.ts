@@ -15,7 +15,7 @@ import type { GroupStatus } from '../replication/log/group-status.js';
 import type { Obstacle } from '../replication/obstacle.js';
 import type { TurnParticipant } from '../replication/pump.js';
 import type { EventualStatistics } from '../replication/quorum/statistics.js';
-import type { Request } from '../replication/request.js';
+import type { Request, Route } from '../replication/request.js';
 import type { HottestSlot } from '../store/slots/slot-loads.js';
 import type { BucketDescription } from '../store/types.js';
 import type { TopologyName } from '../topology/names.js';
@@ -139,9 +139,9 @@ export interface NodeServer {
   submit(request: Request): void;
   /**
    * Like `submit`, but a command that can wait does so. The client's earlier writes must be answered. Returns undefined when the command
-   * does not wait.
+   * does not wait. `route` takes its attempts; default: this node.
    */
-  wait(request: Request): RunningWait | undefined;
+  wait(request: Request, route?: Route): RunningWait | undefined;
   /**
    * Says that all requests of this turn of the event loop have been submitted, so that they start now and not in the next turn.
    * This call is optional.

@@ -4,6 +4,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { ErrorReply } from '../../src/store/reply.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
+import { effort } from '../support/effort.js';
 import { MachineStore } from '../support/machine-store.js';
 import { RespClient, RespError } from '../support/resp-client.js';
 import { CLOSED_DEFAULT, userWith } from '../support/users.js';
@@ -39,14 +40,22 @@ describe.each(['HTTP', 'the Redis protocol'] as const)('over %s', (way) => {
     store.create({ name: 'other', replication: 'raft', engine: 'memory', ttlMs: 0 });
     store.users = [
       CLOSED_DEFAULT,
-      userWith('ada', 'secret', 'bucket:default ~? ~own:* %R~shown:* +get +@list -ltrim'),
+      userWith(
+        'ada',
+        'secret',
+        'bucket:default ~? ~own:* %R~shown:* +get +@list -ltrim -brpop +xgroup|create',
+      ),
     ];
     open = await openWay(way, { username: 'ada', password: 'secret' }, store);
     const bucket = open.bucket();
     expect([await bucket.list('own:1').push('a'), await bucket.list('shown:1').slice()]).toEqual([1, []]);
+    expect(await bucket.stream('own:3').group('g').create()).toBe(true);
     for (const [call, lacking] of [
       [() => bucket.list('own:1').trim(1), 'ltrim'],
       [() => bucket.list('own:1').clear(), 'del'],
+      [() => bucket.list('own:2').pop({ waitMs: 10_000 }), 'brpop'],
+      [() => bucket.stream('own:3').group('g').destroy(), 'xgroup|destroy'],
+      [() => bucket.stream('hidden').group('g').create(), 'hidden'],
       [() => bucket.hash('own:2').get('a'), 'hget'],
       [() => bucket.list('shown:1').push('a'), 'shown:1'],
       [() => bucket.list('shown:1').shift(), 'shown:1'],
@@ -89,7 +98,7 @@ test('a loop over a sorted set sees once each member that stays, whatever comes 
         expect(new Set(seen).size).toBe(seen.length);
       },
     ),
-    { seed: 3, numRuns: 25 },
+    { seed: 3, numRuns: effort(12) },
   );
 });
 
@@ -113,6 +122,7 @@ describe('other clients', () => {
     for (const [words, code] of REFUSED) expect(await post(words)).toMatchObject({ code });
     for (const words of [[], {}, ['HGET', 'hash', null]])
       expect(await post(words)).toMatchObject({ code: 'WRONG_ARGUMENTS' });
+    expect(await post(['LPOP', 'list'], '/ready')).toMatchObject({ code: 'WRONG_ARGUMENTS' });
     expect(await post(['HLEN', 'hash'], '?token=5')).toMatchObject({ code: 'WRONG_ARGUMENTS' });
   });
 

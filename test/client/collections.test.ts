@@ -26,6 +26,7 @@ function usesOf(bucket: Bucket, key: string, options?: ChangeOptions) {
     bucket.setOf(key),
     bucket.sortedSet(key),
   ];
+  const stream = bucket.stream(key);
   return {
     writes: [
       () => hash.set('a', '1', options),
@@ -33,13 +34,19 @@ function usesOf(bucket: Bucket, key: string, options?: ChangeOptions) {
       () => list.shift(options),
       () => set.add('a', options),
       () => sorted.add('a', 1, options),
-      ...[hash, list, set, sorted].map((handle) => () => handle.clear(options)),
+      () => stream.add({ a: '1' }, options),
+      () => stream.group('g').create(options),
+      () => stream.group('g').read('c', options),
+      () => sorted.shift({ ...options, waitMs: 10_000 }),
+      ...[hash, list, set, sorted, stream].map((handle) => () => handle.clear(options)),
     ],
     reads: [
       () => hash.get('a', options),
       () => list.at(0, options),
       () => set.has('a', options),
       () => sorted.score('a', options),
+      () => collect(stream.entries(options)),
+      () => collect(stream.follow(options)),
       ...[hash.keys(options), list.values(options), set.values(options), sorted.entries(options)].map(
         (items) => () => collect<unknown>(items),
       ),
@@ -177,6 +184,47 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect([await sorted.deleteMany(['c', 'd']), await sorted.shift()]).toEqual([1, undefined]);
   });
 
+  test('a stream keeps entries in the order of their ids', async () => {
+    const stream = bucket.stream('key');
+    const ids = async (entries: AsyncIterable<{ readonly id: string }>) =>
+      (await collect(entries)).map(({ id }) => id).join(' ');
+    expect([await stream.length(), await stream.lastId(), await ids(stream)]).toEqual([0, '0-0', '']);
+    for (const id of ['1', '2', '2-1', '3', '4', '5']) await stream.add({ id }, { id });
+    await expect(stream.add({ a: '1' }, { id: '5' })).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+    expect([await stream.get('2-1'), await stream.get('9')]).toEqual([{ id: '2-1' }, undefined]);
+    expect(await ids(stream.entries({ pageSize: 2 }))).toBe('1-0 2-0 2-1 3-0 4-0 5-0');
+    expect(await ids(stream.entries({ from: '2', to: '4', pageSize: 1 }))).toBe('2-0 2-1 3-0');
+    expect(await ids(stream.entries({ to: '5', reverse: true, limit: 3, pageSize: 2 }))).toBe('4-0 3-0 2-1');
+    expect([await stream.delete('3'), await stream.deleteMany(['3', '4'])]).toEqual([true, 1]);
+    expect([await stream.trim({ minId: '2' }), await stream.trim({ maxLength: 2 })]).toEqual([1, 1]);
+    const id = await stream.json().add(new Map([['n', [1]]]), { maxLength: 1 });
+    expect([await stream.lastId(), await collect(stream.json())]).toEqual([id, [{ id, fields: { n: [1] } }]]);
+    expect(await stream.bytes().get(id)).toEqual({ n: Buffer.from('[1]') });
+    await stream.clear();
+    expect(await bucket.has('key')).toBe(false);
+  });
+
+  test('a consumer group gives each entry to one consumer, and to another when it stays pending', async () => {
+    const stream = bucket.stream('key');
+    const group = stream.group('mailers');
+    await expect(group.read('a')).rejects.toMatchObject({ message: expect.stringContaining('mailers') });
+    expect([await group.create(), await group.create(), await group.read('a')]).toEqual([true, false, []]);
+    const all = names(30).map((name, index) => ({ id: `${index + 1}-0`, fields: { name } }));
+    for (const { id, fields } of all) await stream.add(fields, { id });
+    expect([await group.read('a'), await group.read('b', { limit: 50 })]).toEqual([
+      all.slice(0, 1),
+      all.slice(1),
+    ]);
+    expect([await group.acknowledge('1'), await group.acknowledgeMany(['1', '2'])]).toEqual([true, 1]);
+    expect([await group.pendingCount(), await group.claim('a', { minIdleMs: 1000 })]).toEqual([28, []]);
+    store.machine.nowMs += 2000;
+    expect(await group.claim('a', { minIdleMs: 1000, limit: 27 })).toEqual(all.slice(2, 29));
+    expect(await group.claim('a', { minIdleMs: 1000 })).toEqual(all.slice(29));
+    await stream.group('late').create({ after: '29' });
+    expect(await stream.group('late').read('a', { limit: 5 })).toEqual(all.slice(29));
+    expect([await group.destroy(), await group.destroy()]).toEqual([true, false]);
+  });
+
   test('loops read page by page, and stop asking when they are left', async () => {
     const all = names(25);
     const [hash, list, set] = [bucket.hash('hash'), bucket.list('list'), bucket.setOf('set')];
@@ -307,6 +355,15 @@ describe.each(WAYS)('collections over %s', (way) => {
       () => sorted.add('a', Number.NaN),
       () => sorted.add('a', '1' as never),
       () => sorted.deleteRange({}),
+      () => list.shift({ waitMs: -1 }),
+      () => bucket.stream('key').add({}),
+      () => bucket.stream('key').get('+'),
+      () => bucket.stream('key').trim({}),
+      () =>
+        bucket
+          .stream('key')
+          .group('g')
+          .claim('c', undefined as never),
       () => collect(sorted.entries({ limit: 0 })),
       () => collect(hash.keys({ pageSize: 0 })),
     ])

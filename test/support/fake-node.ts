@@ -27,7 +27,7 @@ import { RealClock } from '../../src/env/real/clock.js';
 import type { NodeId } from '../../src/protocol/log-core.js';
 import type { GroupStatus } from '../../src/replication/log/group-status.js';
 import type { Obstacle } from '../../src/replication/obstacle.js';
-import type { Request } from '../../src/replication/request.js';
+import type { Request, Route } from '../../src/replication/request.js';
 import type { BackupProgress } from '../../src/server/backup/index.js';
 import { Channels } from '../../src/server/channels/channels.js';
 import type { LevelStatus } from '../../src/server/levels/cluster-level.js';
@@ -512,8 +512,8 @@ export class FakeNode implements NodeServer {
   }
 
   /** No command waits here. */
-  wait(request: Request): undefined {
-    this.submit(request);
+  wait(request: Request, route: Route = this): undefined {
+    route.submit(request);
   }
 
   invite(): void {}

@@ -70,6 +70,18 @@ export interface HttpCall {
   readonly reply: FastifyReply;
 }
 
+/** For a request that waits: aborted when its client has gone, or the server closes. */
+export function endOf({ gateway, reply }: HttpCall): AbortSignal {
+  const gone = new AbortController();
+  const end = (): void => gone.abort();
+  gateway.closing.addEventListener('abort', end, { once: true });
+  reply.raw.once('close', () => {
+    gateway.closing.removeEventListener('abort', end);
+    end();
+  });
+  return gone.signal;
+}
+
 export interface Route {
   /** A GET is a HEAD as well. */
   readonly method: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';

@@ -4,6 +4,7 @@
  * Invariants: every failure is answered as a problem (`problem.ts`), also invalid HTTP; requests, bodies and connections are bounded;
  * no input can end the process.
  */
+import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, Server } from 'node:http';
 import { createServer, type Server as NetServer, type Socket } from 'node:net';
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
@@ -186,6 +187,8 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
       `listen.http: ${options.address} is not a valid address (host:port)`,
     );
   const closing = new AbortController();
+  // Each request that waits listens to it.
+  setMaxListeners(0, closing.signal);
   const gateway: HttpGateway = {
     closing: closing.signal,
     node: options.node,

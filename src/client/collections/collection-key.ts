@@ -3,16 +3,31 @@ import type { PlainReply } from '../../base/plain-reply.js';
 import { checkPageSize, tokenOf } from '../arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
 import { bytesIn, type CollectionCommand, type CommandRunner, integerIn, itemsIn } from './command.js';
-import type { PageOptions } from './types.js';
-import { checkOptions } from './words.js';
+import type { PageOptions, TakeOptions } from './types.js';
+import { NEVER, pauseAfter } from './waiting.js';
+import { checkOptions, waitOf } from './words.js';
 
 /** Bytes that do not change any more, or text. A value that a schema still checks is a Promise. */
 export type Word = Buffer | string | Promise<Buffer>;
+
+/** A command with all words behind its name. */
+interface Wording {
+  readonly name: string;
+  readonly words: readonly (Buffer | string)[];
+}
 
 const FIRST_CURSOR = Buffer.from('0');
 
 function isReady(words: readonly Word[]): words is readonly (Buffer | string)[] {
   return !words.some((word) => word instanceof Promise);
+}
+
+function argsOf(words: Wording['words']): Buffer[] {
+  return words.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
+}
+
+function isNothing(reply: PlainReply): boolean {
+  return reply === null || (Array.isArray(reply) && reply.length === 0);
 }
 
 export class CollectionKey {
@@ -51,8 +66,40 @@ export class CollectionKey {
   ): Promise<PlainReply> {
     const ready = isReady(words) ? words : await Promise.all(words.map(async (word) => await word));
     checkOptions(options);
-    const args = ready.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
-    return await this.#bucket.runCommand({ ...command, key: this.bytes, args }, options);
+    return await this.#bucket.runCommand({ ...command, key: this.bytes, args: argsOf(ready) }, options);
+  }
+
+  /** Runs LPOP or the like, and waits for an element as its blocking form would. */
+  pop(name: string, options: TakeOptions | undefined): Promise<PlainReply> {
+    return this.take({ name, words: [this.bytes] }, { name: `B${name}`, words: [this.bytes, '0'] }, options);
+  }
+
+  /** Runs `taking` until it gets something or `waitMs` is over. In between it waits for the turn of `blocking`. */
+  async take(taking: Wording, blocking: Wording, options: TakeOptions | undefined): Promise<PlainReply> {
+    const command = { name: taking.name, isWrite: true };
+    const waitMs = waitOf(options);
+    if (waitMs === 0) return await this.run(command, taking.words, options);
+    const untilMs = performance.now() + waitMs;
+    for (;;) {
+      options?.signal?.throwIfAborted();
+      // Without the signal: an element that is taken must reach the application, also when it is shutting down.
+      const reply = await this.run(command, taking.words, { ...options, signal: undefined });
+      if (!isNothing(reply) || !(await this.awaitTurn(blocking, untilMs, options?.signal))) return reply;
+    }
+  }
+
+  /** False: `untilMs` of `performance.now()` has come. True: there may be something. */
+  async awaitTurn({ name, words }: Wording, untilMs: number, signal = NEVER): Promise<boolean> {
+    for (;;) {
+      signal.throwIfAborted();
+      const leftMs = Math.ceil(untilMs - performance.now());
+      if (leftMs <= 0) return false;
+      try {
+        if (await this.#bucket.awaitTurn({ name, args: argsOf(words) }, leftMs, signal)) return true;
+      } catch (error) {
+        await pauseAfter(error, signal);
+      }
+    }
   }
 
   /** `counting`: the command that counts the elements. It runs first, so that a key of another type is refused and stays. */

@@ -8,7 +8,7 @@ import type { RequestWriter } from '../request-writer.js';
 import { failureOf } from '../resp-failure.js';
 import { RespError, type RespValue } from '../resp-reader.js';
 import { STAMP_WORDS, type WriteStamp } from '../write-sessions.js';
-import type { CollectionCommand } from './command.js';
+import type { CollectionCommand, CommandWords } from './command.js';
 
 /** What a word takes besides its bytes, so that a command of very many empty words counts as large, too. */
 const WORD_BYTES = 8;
@@ -23,6 +23,11 @@ function replyOfResp(value: RespValue): PlainReply {
 function replyOfJson(value: unknown): PlainReply {
   if (value === null || typeof value === 'number') return value;
   return Array.isArray(value) ? value.map(replyOfJson) : keyIn(value);
+}
+
+export function postOf(path: string, { name, args }: CommandWords): HttpRequest {
+  const body = Buffer.from(JSON.stringify([name, ...args.map(replyToJson)]));
+  return { method: 'POST', path, headers: { 'content-type': 'application/json' }, body };
 }
 
 export class CollectionCommandCall extends KeyCall<PlainReply> {
@@ -72,17 +77,11 @@ export class CollectionCommandCall extends KeyCall<PlainReply> {
   }
 
   request(): HttpRequest {
-    const { name, args } = this.#command;
-    return {
-      method: 'POST',
-      path: `/v1/commands/${this.words.name}${queryOf({ token: this.#token })}`,
-      headers: { 'content-type': 'application/json' },
-      body: Buffer.from(JSON.stringify([name, ...args.map(replyToJson)])),
-    };
+    return postOf(`/v1/commands/${this.words.name}${queryOf({ token: this.#token })}`, this.#command);
   }
 
   resultOfAnswer(answer: HttpAnswer, url: string): PlainReply {
-    // The command has not found what it needs, or the node is too old to have the route.
+    // It does not stand for a missing key here: the node is too old to have the route.
     if (answer.status === 404) throw errorIn(answer, url);
     return replyOfJson(jsonObjectOf(answer.body)?.reply);
   }

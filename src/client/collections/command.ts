@@ -3,12 +3,15 @@ import type { PlainReply } from '../../base/plain-reply.js';
 import type { Bucket, ChangeOptions } from '../bucket.js';
 import { unexpectedAnswer } from '../call.js';
 
-export interface CollectionCommand {
+export interface CommandWords {
   /** In capitals, as traces show it. */
   readonly name: string;
-  readonly key: Buffer;
   /** The words after the name, the key among them. They do not change any more. */
   readonly args: readonly Buffer[];
+}
+
+export interface CollectionCommand extends CommandWords {
+  readonly key: Buffer;
   readonly isWrite: boolean;
   /** The reply may be large, so other calls should not wait behind it. */
   readonly isBulky?: boolean;
@@ -17,6 +20,8 @@ export interface CollectionCommand {
 export interface CommandRunner extends Pick<Bucket, 'delete'> {
   /** A token counts for writes alone. */
   runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply>;
+  /** Waits until a blocking command would get something, without running it. False: `waitMs` is over, or the longest time of one request. */
+  awaitTurn(command: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean>;
 }
 
 export function bytesIn(reply: PlainReply | undefined): Buffer {

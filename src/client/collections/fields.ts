@@ -3,7 +3,8 @@ import type { PlainReply } from '../../base/plain-reply.js';
 import { type Bytes, ownBytes } from '../bucket.js';
 import type { Codec } from './codecs.js';
 import type { Word } from './collection-key.js';
-import { pairsIn, textIn } from './command.js';
+import { itemsIn, pairsIn, textIn } from './command.js';
+import type { StreamEntry } from './stream-types.js';
 import { pairsOf } from './words.js';
 
 type Pairs<Input> = Iterable<readonly [field: Bytes, value: Input]>;
@@ -28,4 +29,13 @@ export async function objectIn<Value>(
   const entries: (readonly [string, Value])[] = [];
   for (const [field, value] of pairsIn(reply)) entries.push([textIn(field), await codec.decode(value)]);
   return Object.fromEntries(entries);
+}
+
+/** `reply`: an id and its fields. */
+export async function entryIn<Value>(
+  reply: PlainReply,
+  codec: Codec<Value, never>,
+): Promise<StreamEntry<Value>> {
+  const [id, fields] = itemsIn(reply);
+  return { id: textIn(id), fields: await objectIn(fields, codec) };
 }

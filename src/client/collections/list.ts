@@ -5,7 +5,7 @@ import type { StandardSchema } from '../standard-schema.js';
 import { BYTES, type Codec, decodeAll, JsonCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { integerIn, itemsIn } from './command.js';
-import type { ListHandle, PageOptions } from './types.js';
+import type { ListHandle, PageOptions, TakeOptions } from './types.js';
 import { arrayOf, integerWord, sliceWords } from './words.js';
 
 export class BucketList<Value, Input> implements ListHandle<Value, Input> {
@@ -43,16 +43,16 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
     return integerIn(await this.#key.write(name, words, options));
   }
 
-  pop(options?: ChangeOptions): Promise<Value | undefined> {
+  pop(options?: TakeOptions): Promise<Value | undefined> {
     return this.#take('RPOP', options);
   }
 
-  shift(options?: ChangeOptions): Promise<Value | undefined> {
+  shift(options?: TakeOptions): Promise<Value | undefined> {
     return this.#take('LPOP', options);
   }
 
-  async #take(name: string, options: ChangeOptions | undefined): Promise<Value | undefined> {
-    const reply = await this.#key.write(name, [], options);
+  async #take(name: string, options: TakeOptions | undefined): Promise<Value | undefined> {
+    const reply = await this.#key.pop(name, options);
     return reply === null ? undefined : await this.#codec.decode(reply);
   }
 

@@ -5,7 +5,14 @@ import { BYTES, type PlainCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { floatIn, integerIn } from './command.js';
 import { ScoreWalk, scoredIn, scoreWords } from './score-walk.js';
-import type { OrderOptions, RangeOptions, ScoredMember, ScoreRange, SortedSetHandle } from './types.js';
+import type {
+  OrderOptions,
+  RangeOptions,
+  ScoredMember,
+  ScoreRange,
+  SortedSetHandle,
+  TakeOptions,
+} from './types.js';
 import { arrayOf, floatWord, pairsOf, sliceWords } from './words.js';
 
 export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
@@ -76,16 +83,16 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
     return integerIn(await this.#key.read('ZCOUNT', scoreWords(range), range));
   }
 
-  pop(options?: ChangeOptions): Promise<ScoredMember<Value> | undefined> {
+  pop(options?: TakeOptions): Promise<ScoredMember<Value> | undefined> {
     return this.#take('ZPOPMAX', options);
   }
 
-  shift(options?: ChangeOptions): Promise<ScoredMember<Value> | undefined> {
+  shift(options?: TakeOptions): Promise<ScoredMember<Value> | undefined> {
     return this.#take('ZPOPMIN', options);
   }
 
-  async #take(name: string, options: ChangeOptions | undefined): Promise<ScoredMember<Value> | undefined> {
-    const [taken] = scoredIn(await this.#key.write(name, [], options));
+  async #take(name: string, options: TakeOptions | undefined): Promise<ScoredMember<Value> | undefined> {
+    const [taken] = scoredIn(await this.#key.pop(name, options));
     return taken && this.#decode(taken);
   }
 

@@ -12,6 +12,14 @@ export interface PageOptions extends CallOptions {
   readonly pageSize?: number;
 }
 
+export interface TakeOptions extends ChangeOptions {
+  /**
+   * How long to wait for an element when there is none, in milliseconds; `Infinity`: until the signal is aborted. Default: not at all. With it the
+   * signal ends only the waiting, so an element that is being taken is still returned.
+   */
+  readonly waitMs?: number;
+}
+
 export interface CollectionHandle {
   /** Removes the key with all its elements, at once however many there are. */
   clear(options?: ChangeOptions): Promise<void>;
@@ -66,9 +74,9 @@ export interface ListHandle<Value = string, Input = Value> extends CollectionHan
   /** The list then begins with these values, in their order. */
   unshiftMany(values: Iterable<Input>, options?: ChangeOptions): Promise<number>;
   /** Removes the last value and returns it. */
-  pop(options?: ChangeOptions): Promise<Value | undefined>;
+  pop(options?: TakeOptions): Promise<Value | undefined>;
   /** Removes the first value and returns it. */
-  shift(options?: ChangeOptions): Promise<Value | undefined>;
+  shift(options?: TakeOptions): Promise<Value | undefined>;
   at(index: number, options?: CallOptions): Promise<Value | undefined>;
   /** Replaces a value. Rejects with WRONG_ARGUMENTS when there is none at the index. */
   set(index: number, value: Input, options?: ChangeOptions): Promise<void>;
@@ -163,9 +171,9 @@ export interface SortedSetHandle<Value = string, Input = Value>
   /** The number of members with a score in the range. */
   count(range?: ScoreRange & CallOptions): Promise<number>;
   /** Removes the member with the highest score and returns it. */
-  pop(options?: ChangeOptions): Promise<ScoredMember<Value> | undefined>;
+  pop(options?: TakeOptions): Promise<ScoredMember<Value> | undefined>;
   /** Removes the member with the lowest score and returns it. */
-  shift(options?: ChangeOptions): Promise<ScoredMember<Value> | undefined>;
+  shift(options?: TakeOptions): Promise<ScoredMember<Value> | undefined>;
   /** The members from rank `start` to before `end` at one moment, in one reply. A negative rank counts from the end. Default: all. */
   slice(start?: number, end?: number, options?: OrderOptions): Promise<ScoredMember<Value>[]>;
   /** The members with a score in the range. */

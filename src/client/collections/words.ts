@@ -1,18 +1,32 @@
 /** The arguments of typed handles as words of commands. Each function throws WRONG_ARGUMENTS. */
 import { QuoinError } from '../../base/errors.js';
-import type { ChangeOptions } from '../inputs.js';
 import { KnownOptions } from '../known-options.js';
-import type { RangeOptions, ScoreRange } from './types.js';
+import type { AddOptions, ClaimOptions, FollowOptions, IdRange, TrimOptions } from './stream-types.js';
+import type { RangeOptions, ScoreRange, TakeOptions } from './types.js';
+
+type StreamOptions = AddOptions & TrimOptions & IdRange & FollowOptions & ClaimOptions;
+
+/** Before the ids of all entries. */
+export const FIRST_ID = '0-0';
+const ID = /^\d{1,20}(-\d{1,20})?$/;
 
 /** The options of all methods together: an application may hand the same object to several of them. */
-const OPTIONS = new KnownOptions<ChangeOptions & RangeOptions & ScoreRange>('a collection', {
+const OPTIONS = new KnownOptions<TakeOptions & RangeOptions & ScoreRange & StreamOptions>('a collection', {
   signal: true,
   token: true,
+  waitMs: true,
   pageSize: true,
   reverse: true,
   limit: true,
   min: true,
   max: true,
+  id: true,
+  maxLength: true,
+  minId: true,
+  from: true,
+  to: true,
+  after: true,
+  minIdleMs: true,
 });
 
 /** Refuses a further value in the place of the options, as in `list.push('a', 'b')`, which would be dropped in silence. */
@@ -59,4 +73,16 @@ export function sliceWords(
   if (end === Number.POSITIVE_INFINITY) return [first, '-1'];
   // The index before 0 would be that of the last element.
   return integerWord('end', end) === '0' ? ['1', '0'] : [first, String(end - 1)];
+}
+
+/** The id of a stream's entry, with both its numbers: without the second one Redis's commands would each mean another id. */
+export function idWord(name: string, id: string): string {
+  if (typeof id === 'string' && ID.test(id)) return id.includes('-') ? id : `${id}-0`;
+  throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a text such as '1798222800000-0'`);
+}
+
+export function waitOf(options: TakeOptions | undefined): number {
+  const waitMs = options?.waitMs ?? 0;
+  if (typeof waitMs === 'number' && waitMs >= 0) return waitMs;
+  throw new QuoinError('WRONG_ARGUMENTS', 'waitMs must be a number of milliseconds, or Infinity');
 }

@@ -19,7 +19,7 @@ import {
 } from '../bucket.js';
 import { BucketMethods } from '../bucket-methods.js';
 import type { Changes, WatchOptions } from '../changes.js';
-import type { CollectionCommand, CommandRunner } from '../collections/command.js';
+import type { CollectionCommand, CommandRunner, CommandWords } from '../collections/command.js';
 import type { LockPlace, LockPlaces, PlaceWish } from '../locks/lock-places.js';
 import { runTransaction, type TransactionalBucket, type TransactionStep } from '../transaction.js';
 import type { NearEntry } from './entries.js';
@@ -169,6 +169,10 @@ export class NearBucket extends BucketMethods {
   runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
     if (!command.isWrite) return this.#source.runCommand(command, options);
     return this.#write(command.key, () => this.#source.runCommand(command, options));
+  }
+
+  awaitTurn(command: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean> {
+    return this.#source.awaitTurn(command, waitMs, signal);
   }
 
   scanBytes(options?: ScanOptions): AsyncIterable<Buffer> {

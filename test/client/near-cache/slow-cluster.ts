@@ -119,6 +119,7 @@ export class SlowCluster extends BucketMethods {
   watch = unused;
   commit = unused;
   runCommand = unused;
+  awaitTurn = unused;
   takePlace = unused;
   leavePlace = unused;
   readonly closing = undefined;

@@ -5,14 +5,19 @@ import { type PlainReply, replyToJson } from '../../../base/plain-reply.js';
 import { checkCommandRights } from '../../access/access-control.js';
 import { EACH_OPERATION } from '../../access/needs.js';
 import { checkWordCount, collectionCallOf, plainReplyOf } from '../../collection-call.js';
+import { awaitTurn } from '../../collection-turn.js';
 import { bucketNamed, submit } from '../../gateway.js';
 import { TOKEN, tokenOf } from '../choices.js';
 import { SESSION, sessionStamp } from '../conditions.js';
 import { callerOf } from '../guard.js';
 import { jsonList } from '../json.js';
 import { bytesOf } from '../operation.js';
-import { type HttpCall, json, jsonAnswer, type Route } from '../route.js';
-import { about, listOf, named, objectOf } from '../schemas.js';
+import { endOf, type HttpCall, json, jsonAnswer, type Route } from '../route.js';
+import { about, DURATION, FLAG, listOf, named, objectOf } from '../schemas.js';
+import { waitIn } from './watch.js';
+
+const WORDS = json(listOf({ anyOf: [named('Bytes'), { type: 'number' }] }));
+const DEFAULT_WAIT_MS = 10_000;
 
 function wordsIn(body: Buffer | undefined): Buffer[] {
   const items = jsonList(body);
@@ -38,7 +43,7 @@ export const runCommand: Route = {
   summary: 'Run a command on a hash, list, set, sorted set or stream',
   query: TOKEN,
   headers: SESSION,
-  body: json(listOf({ anyOf: [named('Bytes'), { type: 'number' }] })),
+  body: WORDS,
   maxBodyBytes: LIMITS.maxRequestBytes,
   answers: {
     200: jsonAnswer(
@@ -64,5 +69,26 @@ export const runCommand: Route = {
         { remedy: 'Ask for fewer elements at a time.' },
       );
     return { reply: replyToJson(reply) };
+  },
+};
+
+export const awaitCommand: Route = {
+  method: 'POST',
+  path: '/v1/commands/:bucket/ready',
+  needs: EACH_OPERATION,
+  tag: 'Keys',
+  summary: 'Wait until a blocking command would get something, without running it',
+  query: { wait: about(DURATION, 'Answer when this time is over. Default: 10s.') },
+  body: WORDS,
+  // The words of XREADGROUP: a key, a group and a consumer.
+  maxBodyBytes: 32 * LIMITS.maxKeyBytes,
+  answers: { 200: jsonAnswer('False: the time is over.', objectOf({ ready: FLAG })) },
+  async handle(call) {
+    const { gateway, path, body, request } = call;
+    const bucket = bucketNamed(gateway, path.bucket);
+    const waitMs = waitIn(call) ?? DEFAULT_WAIT_MS;
+    const command = collectionCallOf(wordsIn(body), { bucket, token: undefined, limits: gateway });
+    checkCommandRights(gateway.access, callerOf(request), bucket.name, command);
+    return { ready: await awaitTurn(gateway.node, { bucket, call: command, waitMs, signal: endOf(call) }) };
   },
 };

@@ -9,7 +9,7 @@ import { backUp } from './backup.js';
 import { createBucket, dropBucket, getBucket, listBuckets, updateBucket } from './buckets.js';
 import { listChangedKeys } from './changed.js';
 import { getCluster, listNodes, removeNode, replaceNode } from './cluster.js';
-import { runCommand } from './commands.js';
+import { awaitCommand, runCommand } from './commands.js';
 import { getCoordinator } from './coordinator.js';
 import { getClusterRates, getClusterStatus, getDashboard } from './dashboard.js';
 import { listEntries } from './entries.js';
@@ -51,6 +51,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   listEntries,
   runOperations,
   runCommand,
+  awaitCommand,
   watchKeys,
   takeLock,
   leaveLock,

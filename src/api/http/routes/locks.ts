@@ -9,7 +9,7 @@ import { LONGEST_LOCK_WAIT_MS, LockQueue } from '../../lock-queue.js';
 import { tokenOf } from '../choices.js';
 import { SESSION, sessionStamp } from '../conditions.js';
 import { callerOf } from '../guard.js';
-import { type HttpCall, jsonAnswer, type Route } from '../route.js';
+import { endOf, type HttpCall, jsonAnswer, type Route } from '../route.js';
 import { about, COUNT, DURATION, FLAG, objectOf, TEXT } from '../schemas.js';
 
 const DEFAULT_LEASE_MS = 10_000;
@@ -55,19 +55,12 @@ export const takeLock: Route = {
     200: jsonAnswer('The place in the queue.', objectOf({ token: COUNT, held: FLAG })),
   },
   async handle(call) {
-    const { gateway, request, reply } = call;
+    const { gateway, request } = call;
     const lock = lockOf(call);
     const leaseMs = durationOf(call, 'ttl', DEFAULT_LEASE_MS, MAX_LEASE_MS);
     const waitMs = durationOf(call, 'wait', 0, LONGEST_LOCK_WAIT_MS);
-    const gone = new AbortController();
-    const end = (): void => gone.abort();
-    gateway.closing.addEventListener('abort', end, { once: true });
-    reply.raw.once('close', () => {
-      gateway.closing.removeEventListener('abort', end);
-      end();
-    });
     const wish = { ...lock, leaseMs, waitMs, session: sessionStamp(request.headers) };
-    const { token, isHeld } = await new LockQueue(gateway.node).take(wish, gone.signal);
+    const { token, isHeld } = await new LockQueue(gateway.node).take(wish, endOf(call));
     return { token, held: isHeld };
   },
 };

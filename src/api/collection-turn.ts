@@ -1,0 +1,66 @@
+/**
+ * Waiting for a typed handle. The handle stands in line as the blocking command would (`server/waits`), but its turn only answers it: the handle then
+ * takes the element with a command of its own. So a wait can be abandoned or repeated at any time without losing an element, and the command that
+ * takes has its stamp and its token like any other write.
+ *
+ * The price: until that command has run, the next waiters get a turn for the same element, find nothing, and wait again.
+ */
+import { QuoinError } from '../base/errors.js';
+import type { Request, Route } from '../replication/request.js';
+import type { NodeServer } from '../server/types.js';
+import { ErrorReply, NULL_ARRAY, type Reply } from '../store/reply.js';
+import type { BucketDescription } from '../store/types.js';
+import type { Waiting } from '../store/waiting.js';
+import type { CollectionCall } from './collection-call.js';
+import { errorOfReply } from './gateway.js';
+
+const READY = 1;
+
+/** Answers the attempts of a wait without running them. */
+class DryRoute implements Route {
+  readonly #node: NodeServer;
+  readonly #waiting: Waiting;
+
+  constructor(node: NodeServer, waiting: Waiting) {
+    this.#node = node;
+    this.#waiting = waiting;
+  }
+
+  submit(request: Request): void {
+    if (request.definition === this.#waiting.preparation) this.#node.submit(request);
+    else request.completion.complete(READY);
+  }
+}
+
+export interface TurnWish {
+  readonly bucket: BucketDescription;
+  readonly call: CollectionCall;
+  readonly waitMs: number;
+  /** Ends the wait early. */
+  readonly signal?: AbortSignal;
+}
+
+/** Resolves to true when the command would get something or fail, and to false when the time is over. Rejects with `QuoinError`. */
+export async function awaitTurn(
+  node: NodeServer,
+  { bucket, call, waitMs, signal }: TurnWish,
+): Promise<boolean> {
+  const { definition, args } = call;
+  const waiting = definition.waitingOf?.(args);
+  if (waiting === undefined)
+    throw new QuoinError('WRONG_ARGUMENTS', `'${definition.name}' does not wait with these arguments`);
+  let complete: (reply: Reply) => void = () => undefined;
+  const replied = new Promise<Reply>((resolve) => {
+    complete = resolve;
+  });
+  const request = { definition, bucket, args, completion: { complete }, ordered: false, session: undefined };
+  const running = node.wait({ ...request, consistency: 'linearizable' }, new DryRoute(node, waiting));
+  const end = (): void => running?.end(NULL_ARRAY);
+  const timer = setTimeout(end, waitMs);
+  signal?.addEventListener('abort', end);
+  const reply = await replied;
+  clearTimeout(timer);
+  signal?.removeEventListener('abort', end);
+  if (reply instanceof ErrorReply) throw errorOfReply(reply);
+  return reply === READY;
+}

@@ -1,0 +1,93 @@
+/** A consumer group of a stream. Its methods are described in `stream-types.ts`. */
+import { QuoinError } from '../../base/errors.js';
+import type { PlainReply } from '../../base/plain-reply.js';
+import { checkLimit } from '../arguments.js';
+import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import type { Codec } from './codecs.js';
+import type { CollectionKey } from './collection-key.js';
+import { integerIn, itemsIn, textIn } from './command.js';
+import { entryIn } from './fields.js';
+import type {
+  ClaimOptions,
+  ConsumerGroup,
+  CreateGroupOptions,
+  GroupReadOptions,
+  StreamEntry,
+} from './stream-types.js';
+import { arrayOf, FIRST_ID, idWord, integerWord } from './words.js';
+
+const XGROUP = { name: 'XGROUP', isWrite: true } as const;
+/** Redis's text, which has no code of its own. */
+const GROUP_EXISTS = 'Consumer Group name already exists';
+
+export class BucketConsumerGroup<Value> implements ConsumerGroup<Value> {
+  readonly #key: CollectionKey;
+  readonly #name: Buffer;
+  readonly #codec: Codec<Value, never>;
+
+  constructor(key: CollectionKey, name: Buffer, codec: Codec<Value, never>) {
+    this.#key = key;
+    this.#name = name;
+    this.#codec = codec;
+  }
+
+  async create(options?: CreateGroupOptions): Promise<boolean> {
+    const after = idWord('after', options?.after ?? FIRST_ID);
+    try {
+      await this.#key.run(XGROUP, ['CREATE', this.#key.bytes, this.#name, after, 'MKSTREAM'], options);
+      return true;
+    } catch (error) {
+      if (error instanceof QuoinError && error.message.includes(GROUP_EXISTS)) return false;
+      throw error;
+    }
+  }
+
+  async read(consumer: Bytes, options?: GroupReadOptions): Promise<StreamEntry<Value>[]> {
+    const name = 'XREADGROUP';
+    const head = ['GROUP', this.#name, ownBytes(consumer), 'COUNT', String(checkLimit(options?.limit ?? 1))];
+    const tail = ['STREAMS', this.#key.bytes, '>'];
+    const waiting = { name, words: [...head, 'BLOCK', '0', ...tail] };
+    const [stream = null] = itemsIn(
+      await this.#key.take({ name, words: [...head, ...tail] }, waiting, options),
+    );
+    return await this.#entriesIn(itemsIn(stream)[1] ?? null);
+  }
+
+  async acknowledge(id: string, options?: ChangeOptions): Promise<boolean> {
+    return (await this.acknowledgeMany([id], options)) === 1;
+  }
+
+  async acknowledgeMany(ids: Iterable<string>, options?: ChangeOptions): Promise<number> {
+    const words = arrayOf(ids).map((id) => idWord('an id', id));
+    return words.length === 0 ? 0 : integerIn(await this.#key.write('XACK', [this.#name, ...words], options));
+  }
+
+  async claim(consumer: Bytes, options: ClaimOptions): Promise<StreamEntry<Value>[]> {
+    const head = [this.#name, ownBytes(consumer), integerWord('minIdleMs', options?.minIdleMs)];
+    const count = String(checkLimit(options.limit ?? 1));
+    let cursor = FIRST_ID;
+    // One command looks at ten times as many pending entries as it may return.
+    for (;;) {
+      const [next, claimed] = itemsIn(
+        await this.#key.write('XAUTOCLAIM', [...head, cursor, 'COUNT', count], options),
+      );
+      const entries = await this.#entriesIn(claimed);
+      cursor = textIn(next);
+      if (entries.length > 0 || cursor === FIRST_ID) return entries;
+    }
+  }
+
+  async pendingCount(options?: CallOptions): Promise<number> {
+    return integerIn(itemsIn(await this.#key.read('XPENDING', [this.#name], options))[0]);
+  }
+
+  async destroy(options?: ChangeOptions): Promise<boolean> {
+    return (await this.#key.run(XGROUP, ['DESTROY', this.#key.bytes, this.#name], options)) === 1;
+  }
+
+  async #entriesIn(reply: PlainReply | undefined): Promise<StreamEntry<Value>[]> {
+    const entries: StreamEntry<Value>[] = [];
+    for (const item of itemsIn(reply)) entries.push(await entryIn(item, this.#codec));
+    return entries;
+  }
+}
