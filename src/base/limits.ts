@@ -23,6 +23,8 @@ export const LIMITS = {
   maxArguments: 1024 * 1024,
   /** Commands in one log entry. In logs of earlier versions of Quoin a record's version is index * 4096 + position: it must not change. */
   maxCommandsPerEntry: 4096,
+  /** Commands between MULTI and EXEC. They are one command of the log, and nothing else runs on their node meanwhile. */
+  maxTransactionCommands: 16_384,
   /** A gathered batch is closed when it has grown past this; one larger command still makes a batch of its own. */
   maxEntryBytes: 1 * MIB,
   /** Slots that move from one group to another at a time: requests for them wait until they have arrived. */

@@ -65,12 +65,12 @@ export class Transaction {
       this.#slot = commonSlot(this.#slot, slot);
     }
     if (
-      this.queued.length >= LIMITS.maxCommandsPerEntry ||
+      this.queued.length >= LIMITS.maxTransactionCommands ||
       this.#sizeBytes + sizeBytes > LIMITS.maxRequestBytes
     ) {
       return ErrorReply.of(
         'REQUEST_TOO_LARGE',
-        `a transaction holds at most ${LIMITS.maxCommandsPerEntry} commands and ${LIMITS.maxRequestBytes} bytes`,
+        `a transaction holds at most ${LIMITS.maxTransactionCommands} commands and ${LIMITS.maxRequestBytes} bytes`,
       );
     }
     this.#sizeBytes += sizeBytes;

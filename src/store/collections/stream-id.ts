@@ -5,7 +5,7 @@ export type StreamId = bigint;
 
 export const STREAM_ID_BYTES = 16;
 /** The greatest value of either half. */
-export const MAX_HALF = 2n ** 64n - 1n;
+const MAX_HALF = 2n ** 64n - 1n;
 export const MAX_ID: StreamId = 2n ** 128n - 1n;
 
 export const INVALID_ID = ErrorReply.of(

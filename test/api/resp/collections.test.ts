@@ -1,5 +1,6 @@
 /** Collections through a connection, beside a real Redis 7 (Debian: redis-server): what the comparison of state machines does not see. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { LIMITS } from '../../../src/base/limits.js';
 import {
   HASH_MAKERS,
   LIST_MAKERS,
@@ -134,6 +135,15 @@ test('the keys of commands that name them among their options are those that Red
       'GEORADIUS a 1 1 1 m ASC STOREDIST b',
     ].map((line) => `COMMAND GETKEYS ${line}`),
   );
+});
+
+test('a transaction adds more entries than an entry of the log has commands', async () => {
+  const [ours] = await openBoth();
+  const count = LIMITS.maxCommandsPerEntry + 1;
+  ours.send('MULTI');
+  for (let n = 0; n < count; n++) ours.send('XADD', 's', '*', 'f', 'v');
+  await ours.replies(count + 1);
+  expect(new Set((await ours.command('EXEC')) as string[]).size).toBe(count);
 });
 
 test('ranges of members work where the scores differ and have the order of the members', async () => {
