@@ -46,6 +46,7 @@ import { MENCIUS_MUTATIONS } from './mencius-mutations.js';
 import type { Mutation } from './mutation.js';
 import type { AnyReplica } from './observe.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
+import { PIECE_MUTATIONS } from './piece-mutations.js';
 import { PRIMARY_MUTATIONS } from './primary-mutations.js';
 import { QUEUE_MUTATIONS } from './queue-mutations.js';
 import { REPLACEMENT_MUTATIONS } from './replacement-mutations.js';
@@ -620,6 +621,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...LEVEL_MUTATIONS,
   ...COLLECTION_MUTATIONS,
   ...QUEUE_MUTATIONS,
+  ...PIECE_MUTATIONS,
 ];
 
 export function mutationByName(name: string): Mutation | undefined {

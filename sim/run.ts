@@ -55,6 +55,7 @@ import { BucketWorkload } from './workloads/buckets.js';
 import { ALL_INCREMENTS, COUNTER_KEYS, CounterWorkload, SCRIPTED_INCREMENT } from './workloads/counters.js';
 import { EventualWorkload } from './workloads/eventual.js';
 import { type ExpiryJudgement, ExpiryWorkload, STARTED_FOR_MS } from './workloads/expiry.js';
+import { LARGE_KEYS, LargeStringWorkload } from './workloads/large-strings.js';
 import { LockWorkload } from './workloads/locks.js';
 import { QUEUE_KEYS, QueueWorkload } from './workloads/queues.js';
 import { RecentReadsWorkload } from './workloads/recent-reads.js';
@@ -197,6 +198,7 @@ class Run {
       ...accountsOf(swarm),
       ...(swarm.ticketClients > 0 ? TICKET_KEYS : []),
       ...(swarm.queueClients > 0 ? QUEUE_KEYS : []),
+      ...(swarm.largeStringClients > 0 ? LARGE_KEYS : []),
     ];
     this.#slotMoves = new SlotMoves(
       this.#cluster,
@@ -232,6 +234,7 @@ class Run {
       { workload: new LockWorkload(), clients: swarm.lockClients },
       { workload: new TicketWorkload(), clients: swarm.ticketClients },
       { workload: new QueueWorkload(this.#cluster), clients: swarm.queueClients },
+      { workload: new LargeStringWorkload(), clients: swarm.largeStringClients },
     ];
     const second = [
       { workload: secondRegisters, clients: swarm.registerClients, bucket: SECOND_BUCKET },

@@ -103,6 +103,8 @@ export interface Swarm {
   readonly ticketClients: number;
   /** Clients that put elements into queues, and wait for them. */
   readonly queueClients: number;
+  /** Clients that write strings which are long enough for pieces, if the limits are small. */
+  readonly largeStringClients: number;
   /** Size of the history that the default bucket keeps on disk; 0: none. */
   readonly historyBytes: number;
   readonly eventualClients: number;
@@ -241,6 +243,7 @@ function withoutLogs(swarm: Swarm): Swarm {
     lockClients: 0,
     ticketClients: 0,
     queueClients: 0,
+    largeStringClients: 0,
     secondReplication: '',
     misplaceEveryMs: 0,
     rotEveryMs: 0,
@@ -470,6 +473,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     lockClients: 0,
     ticketClients: 0,
     queueClients: 0,
+    largeStringClients: 0,
     historyBytes: random.fork('history').pick([0, 16 * KIB, 16 * MIB]),
     eventualClients: 2 + eventual.integer(4),
     looseClients: eventual.integer(3),

@@ -367,6 +367,15 @@ export const ERRORS = {
     retriable: false,
     remedy: `Start the node again: it rebuilds its store from what can be read, and the other nodes give the rest. When it refuses to start, put back a copy of its whole directory that was made after it had stopped; one that is too old is refused. ${LOST_DATA_REMEDY}`,
   },
+  WRITE_INTERRUPTED: {
+    resp: 'ERR',
+    http: 409,
+    definite: true,
+    // A repetition with the same session and sequence number gets the same answer.
+    retriable: false,
+    remedy:
+      'The first pieces of a large value were removed before the last one arrived, for example by a flush. Nothing was written: send it as a new write.',
+  },
   VALUE_DAMAGED: {
     resp: 'ERR',
     http: 500,

@@ -47,7 +47,19 @@ export const LIMITS = {
   maxUncommittedBytes: 256 * MIB,
   /** Commands that a group's leader gathers while its log has no room, and proposes later; past it OVERLOADED. */
   maxDelayedBytes: 256 * MIB,
-  /** Large requests that wait for a group's leader to take them, so that small ones can pass; past it OVERLOADED. */
+  /** Arguments of a request that is sent to its group at once. Larger requests take turns, so that small ones can pass. */
+  maxSmallRequestBytes: 128 * KIB,
+  /** Large requests in flight from one node to one group: enough to keep a disk busy, and little for small requests to wait behind. */
+  maxLargeBytesInFlight: 4 * MIB,
+  /** A longer value comes into the log of its group in pieces, and is stored so. */
+  maxWholeValueBytes: 1 * MIB,
+  /** One of these pieces: with its request it fits into a frame between two nodes. */
+  valuePieceBytes: 252 * KIB,
+  /** Strings in pieces of which the readers of one bucket share a copy: as many as the queue to a peer can hold. */
+  maxJoinedStrings: 512,
+  /** How long the pieces of a write that does not go on are kept, besides the time for their transfer. */
+  unfinishedWriteMs: 60_000,
+  /** Large requests that wait on a node for their turn; past it OVERLOADED. Small ones behind them have as much room again. */
   maxWaitingRequestBytes: 512 * MIB,
   /** Requests in flight from one node to one group; past it OVERLOADED. */
   maxInflightRequestsPerGroup: 65536,

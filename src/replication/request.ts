@@ -1,5 +1,4 @@
 /** A request to a bucket, as the servers for clients pass it to the group that answers it. */
-import { LIMITS } from '../base/limits.js';
 import type { CommandDefinition } from '../store/command.js';
 import type { Reply } from '../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../store/types.js';
@@ -42,11 +41,10 @@ export interface Request {
    */
   readonly ordered: boolean;
   /**
-   * True when the same client still waits for a large request (`isLargeRequest`), or for a request that followed one, which this
-   * request must not overtake. Absent: this client's large requests are not counted, and only its writes to one slot keep their
-   * order relative to large ones.
+   * Stands for the client, whose requests must not overtake its earlier large ones (`server/large-requests`). Absent: only writes
+   * to the same key keep their order relative to large ones.
    */
-  readonly followsLarge?: boolean | undefined;
+  readonly client?: object | undefined;
   /** The client's own session. Without one, the node's session is used, which makes the node's own retries exactly-once. */
   readonly session: SessionStamp | undefined;
   /** Number of replicas that must answer or have the write, instead of the bucket's own. Only for buckets with quorum replication. */
@@ -57,14 +55,13 @@ export interface Request {
   readonly groups?: ReadonlySet<number> | undefined;
 }
 
-/** Size of an argument's length in a message. */
+/** What an argument takes besides its bytes, so that a request with very many short ones counts as large. */
 const LENGTH_BYTES = 4;
 
-/** Returns whether other requests should overtake this one. A smaller request always fits into a frame between two nodes. */
-export function isLargeRequest(args: readonly Buffer[]): boolean {
+export function sizeOfArguments(args: readonly Buffer[]): number {
   let sizeBytes = 0;
   for (let i = 0; i < args.length; i++) sizeBytes += args[i]!.length + LENGTH_BYTES;
-  return sizeBytes > LIMITS.maxFrameBytes / 2;
+  return sizeBytes;
 }
 
 /** Sends requests to one group, for buckets with one kind of replication. */

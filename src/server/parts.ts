@@ -329,6 +329,7 @@ export class NodeParts {
     this.#following = [this.links, this.histories, ...this.runtimes, this.leaders, this.channels, this.waits];
     this.#requested = [
       this.waits,
+      this.router,
       ...this.runtimes,
       this.backups,
       this.channels,

@@ -30,6 +30,7 @@ import { SLOT_MOVED } from '../store/state-machine.js';
 import type { BucketDescription } from '../store/types.js';
 import { flushElsewhere } from './flush.js';
 import { KeyWalk } from './key-walk.js';
+import { type LargeRequestParts, LargeRequests, type Sender } from './large-requests/large-requests.js';
 import { LogsWait } from './logs-wait.js';
 import { RangeWalk } from './range-walk.js';
 import { TICK_MS } from './tick-pace.js';
@@ -37,8 +38,11 @@ import { TICK_MS } from './tick-pace.js';
 /** Limit of attempts of a command on all groups, one in each tick, while it meets slots that are moving. */
 const MOST_TRIES = 500;
 
-export interface RouterParts {
-  readonly clock: Pick<Clock, 'setTimer' | 'defer'>;
+/** Stands for the slot of a command on all groups. */
+const ALL_SLOTS = -1;
+
+export interface RouterParts extends LargeRequestParts {
+  readonly clock: Pick<Clock, 'setTimer' | 'defer' | 'monotonicMs'>;
   readonly known: Pick<KnownMap, 'bucketsByName'> & {
     readonly current: Pick<ClusterMap, 'slotOwners'> | undefined;
   };
@@ -54,7 +58,7 @@ export interface RouterParts {
   };
 }
 
-export class Router {
+export class Router implements Sender {
   /** Number of client requests since the start, including refused ones. */
   reads = 0;
   writes = 0;
@@ -62,6 +66,7 @@ export class Router {
   /** The routes to all groups, by replication. */
   readonly #routes: ReadonlyMap<ReplicationName, ReadonlyMap<number, Route>>;
   readonly #waits: LogsWait;
+  readonly #large: LargeRequests;
   /** The slots of each group as a tag, for these owners. */
   #tags: { readonly owners: Uint16Array; readonly ofGroups: Map<number, number> } | undefined;
 
@@ -69,6 +74,7 @@ export class Router {
     this.#parts = parts;
     this.#routes = new Map(parts.runtimes.map(({ replication, routes }) => [replication, routes]));
     this.#waits = new LogsWait(parts, this);
+    this.#large = new LargeRequests(parts, this);
   }
 
   get requests(): number {
@@ -162,10 +168,30 @@ export class Router {
   }
 
   #toSlot(request: Request, slot: number): void {
+    if (!this.#large.holds(request, slot)) this.#sendToSlot(request, slot);
+  }
+
+  /** Sends a request whose turn has come. */
+  send(request: Request, slot: number): void {
+    if (slot === ALL_SLOTS) this.#sendToAll(request);
+    else this.#sendToSlot(request, slot);
+  }
+
+  /** Returns 0 while the slot has no known owner. */
+  groupOf(slot: number): number {
+    return this.#slotOwners?.[slot] ?? 0;
+  }
+
+  /** Fails the requests that wait here. */
+  stop(): void {
+    this.#large.stop();
+  }
+
+  #sendToSlot(request: Request, slot: number): void {
     const group = this.#slotOwners?.[slot];
     const routes = this.routesOf(request.bucket);
     if (group !== undefined && this.#waits.isWaitingFor(request.bucket, routes)) {
-      this.#waits.hold(request, () => this.#toSlot(request, slot));
+      this.#waits.hold(request, () => this.#sendToSlot(request, slot));
       return;
     }
     const route = group === undefined ? undefined : routes.get(group);
@@ -240,12 +266,16 @@ export class Router {
   }
 
   /** Executes the command in all groups that it concerns, in the logs of its bucket's replication. */
-  toAll(request: Request, tries = 1): void {
+  toAll(request: Request): void {
+    if (!this.#large.holds(request, ALL_SLOTS)) this.#sendToAll(request);
+  }
+
+  #sendToAll(request: Request, tries = 1): void {
     const { definition, args, completion } = request;
     const all = this.routesOf(request.bucket);
     const isKnown = this.#slotOwners !== undefined;
     if (isKnown && this.#waits.isWaitingFor(request.bucket, all)) {
-      this.#waits.hold(request, () => this.toAll(request, tries));
+      this.#waits.hold(request, () => this.#sendToAll(request, tries));
       return;
     }
     if (all.size === 0) {
@@ -259,7 +289,7 @@ export class Router {
     }
     const gathering = new Gathering(routes.length, (replies) => {
       if (replies.includes(SLOT_MOVED) && tries < MOST_TRIES) {
-        this.#parts.clock.setTimer(TICK_MS, () => this.toAll(request, tries + 1));
+        this.#parts.clock.setTimer(TICK_MS, () => this.#sendToAll(request, tries + 1));
         return;
       }
       // A merged answer may be null, for example that of RANDOMKEY when there are no keys.

@@ -12,6 +12,7 @@ import { NO_KEYS, slotOfKeys } from './command-keys.js';
 import { CLOSED_KEY_SPACE, type UseOptions } from './key-space.js';
 import { NO_TOKEN } from './keys-ahead.js';
 import type { CommandContext, OpenBucket, OpenBuckets } from './open-buckets.js';
+import { runWithPieces } from './pieces/pieced-run.js';
 import { commandById } from './registry.js';
 import { ErrorReply, type Reply } from './reply.js';
 import { NO_SLOT } from './sessions.js';
@@ -83,6 +84,10 @@ export class CommandRunner {
         // `find` removes a record that has expired, and the removal counts like any other.
         if (keyspace === undefined || keyspace.find(key) !== undefined) return false;
         return keyspace.newestRemoved(key) < position;
+      },
+      executeWithPieces: (bucketId, args) => {
+        const keyspace = this.#buckets.get(bucketId)?.keyspace;
+        return keyspace === undefined ? unknownBucket(bucketId) : runWithPieces(this, keyspace, args);
       },
       execute: (bucketId, commandId, args) => this.#runNested(bucketId, commandId, args),
     };

@@ -98,6 +98,8 @@ export interface GroupControl {
    * been written and removed since.
    */
   isAbsentSince(bucketId: number, key: Buffer, position: number): boolean;
+  /** Runs the command in the arguments of `quoin.with-pieces`. */
+  executeWithPieces(bucketId: number, args: readonly Buffer[]): Reply;
   /** Runs another command at the same point of the log. */
   execute(bucketId: number, commandId: number, args: readonly Buffer[]): Reply;
 }
@@ -208,6 +210,10 @@ export interface CommandDefinition {
   readonly peeks?: boolean;
   /** Not available to clients: used by HTTP, embedding and the node itself. */
   readonly internal?: boolean;
+  /** For a command that stores values without looking at them: how many words after each key its value is (`pieces/pieced-run.ts`). */
+  readonly valueAfterKey?: number;
+  /** Bytes that further commands will write, for which there must be room now. */
+  readonly announcedBytes?: (args: readonly Buffer[]) => number;
   /** True when it changes the state and must pass through the log. */
   readonly isWrite: boolean;
   readonly inEventualBuckets: EventualUse;

@@ -10,7 +10,8 @@
  * writes. So a key is removed by a command that the leader puts into the log. When a read of the leader meets a key that has been
  * idle for too long it treats it as absent (`idleMet`), but may answer so only once the log does too.
  *
- * A collection is stored as a head, and its elements are in a key space of their own (`collections/element-space.ts`).
+ * A collection is stored as a head, and its elements are in a key space of their own (`collections/element-space.ts`). So is a
+ * large string with its pieces (`pieces/pieced-string.ts`).
  */
 import { type KeyPlaces, placesOf } from '../base/key-places.js';
 import type { KeyRange } from '../base/key-range.js';
@@ -18,10 +19,12 @@ import { firstTokenOfSlot, slotOfToken, TOKEN_END } from '../base/slots.js';
 import { LOST_VERSION, RecordDamaged, startOfLostRange } from '../engine/damage.js';
 import type { Engine, EngineRecord } from '../engine/types.js';
 import type { ElementSpace } from './collections/element-space.js';
-import { headIn, shownValue, storedString, stringIn } from './collections/stored-value.js';
+import { headIn, isMarked, piecesIn, storedString } from './collections/stored-value.js';
 import type { KeySpace, KeyUse, KeyVisitor } from './command.js';
 import type { ChangeFeed } from './feed/change-feed.js';
 import type { ChangeType } from './feed/change-history.js';
+import type { Cutting } from './pieces/pieced-call.js';
+import { PiecedString, shownUnder, stringUnder } from './pieces/pieced-string.js';
 import type { RecordCopies } from './record-copies.js';
 import type { RemovedVersions } from './removed-versions.js';
 import type { RetentionKeeper } from './retention.js';
@@ -90,6 +93,8 @@ export class BucketKeySpace implements KeySpace {
   changedAt = 0;
   nowMs = 0;
   clockBehind = false;
+  /** Present while a command runs that has come in pieces. Other commands store strings whole, as they did in earlier versions of Quoin. */
+  cutting: Cutting | undefined;
   /** Present in a bucket with bounds. */
   keeper: RetentionKeeper | undefined;
   /** Keys met by the present read that have been idle for too long. */
@@ -184,9 +189,8 @@ export class BucketKeySpace implements KeySpace {
 
   get(key: Buffer): EngineRecord | undefined {
     const record = this.find(key);
-    if (record === undefined) return undefined;
-    const value = stringIn(record.value);
-    return value === record.value ? record : { ...record, value };
+    if (record === undefined || !isMarked(record.value)) return record;
+    return { ...record, value: stringUnder(this, key, record) };
   }
 
   find(key: Buffer): EngineRecord | undefined {
@@ -220,15 +224,32 @@ export class BucketKeySpace implements KeySpace {
 
   put(key: Buffer, value: Buffer, expiresAtMs: number): void {
     this.#leaveElements(this.tokenOf(key), key);
-    this.putStored(key, storedString(value), expiresAtMs);
+    const { cutting } = this;
+    const isCut = cutting !== undefined && value.length > cutting.maxWholeBytes;
+    const stored = isCut ? PiecedString.cut(this, key, value, cutting.pieceBytes) : storedString(value);
+    this.putStored(key, stored, expiresAtMs);
   }
 
   putStored(key: Buffer, stored: Buffer, expiresAtMs: number): void {
     this.install(key, stored, this.version, expiresAtMs);
-    if (this.#feed.isKept) this.#noteChange('put', this.tokenOf(key), key, shownValue(stored), expiresAtMs);
+    if (this.#feed.isKept) this.#notePut(key, stored, expiresAtMs);
   }
 
-  /** To be called before a record is replaced or removed: it may be the head of a collection. */
+  #notePut(key: Buffer, stored: Buffer, expiresAtMs: number): void {
+    // Pieces are read only for a bucket that is watched itself.
+    if (piecesIn(stored) !== undefined && !this.#feed.keeps(this.bucket.id)) return;
+    const shown = shownUnder(this, key, { value: stored, version: this.version });
+    this.#noteChange('put', this.tokenOf(key), key, shown, expiresAtMs);
+  }
+
+  /** Returns whether the present command has left a key with this stored value. It does not count as a use. */
+  hasWritten(key: Buffer, stored: Buffer): boolean {
+    const token = this.tokenOf(key);
+    if (this.engine.versionOf(token, key) !== this.version) return false;
+    return this.engine.get(token, key)?.value.equals(stored) === true;
+  }
+
+  /** To be called before a record is replaced or removed: it may be the head of a collection or of pieces. */
   #leaveElements(token: number, key: Buffer): void {
     const slot = slotOfToken(token);
     if (this.#elements === undefined || this.#elements.engine.keyCountInSlot(slot) === 0) return;

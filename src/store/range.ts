@@ -1,6 +1,7 @@
 /** Implements GETRANGE and its older name SUBSTR: bytes from one offset to another, both included; negative offsets count from the end. */
 import { clampToSafe, EMPTY, NOT_AN_INTEGER, parseInteger } from './arguments.js';
 import type { ExecutionContext } from './command.js';
+import { findString } from './pieces/pieced-string.js';
 import type { ErrorReply, Reply } from './reply.js';
 
 export function checkRange(args: readonly Buffer[]): ErrorReply | undefined {
@@ -13,7 +14,7 @@ export function readRange(context: ExecutionContext, args: readonly Buffer[]): R
   const first = parseInteger(args[1]!);
   const last = parseInteger(args[2]!);
   if (first === undefined || last === undefined) return NOT_AN_INTEGER;
-  const value = context.keyspace.get(args[0]!)?.value;
+  const value = findString(context.keyspace, args[0]!)?.value;
   if (value === undefined) return EMPTY;
   let start = clampToSafe(first);
   let end = clampToSafe(last);

@@ -45,6 +45,7 @@ import { persist } from './commands/persist.js';
 import { pexpire } from './commands/pexpire.js';
 import { pexpireat } from './commands/pexpireat.js';
 import { pexpiretime } from './commands/pexpiretime.js';
+import { PIECE_COMMANDS } from './commands/pieces/index.js';
 import { psetex } from './commands/psetex.js';
 import { pttl } from './commands/pttl.js';
 import { quoinDelete } from './commands/quoin-delete.js';
@@ -178,6 +179,7 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinLock,
   quoinUnlock,
   quoinPlace,
+  ...PIECE_COMMANDS,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
   ...LIST_COMMANDS,

@@ -229,11 +229,6 @@ export class SessionTable {
     return session;
   }
 
-  /** The known outcome of a sequence, without marking its session as used (`Session.recall`). */
-  recall(key: string, sequence: number): Remembered | undefined {
-    return this.#sessions.get(key)?.recall(sequence);
-  }
-
   /** Removes the least recently used sessions; among equals the order of keys decides, which is the same on every replica. */
   #evict(): void {
     const oldestFirst = [...this.#sessions.values()].sort(

@@ -24,7 +24,7 @@ import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/sl
 import { RecordDamaged, startOfLostRange } from '../engine/damage.js';
 import type { Engine } from '../engine/types.js';
 import { checkArity } from './arguments.js';
-import { BatchCursor, sessionToKey } from './batch.js';
+import { BatchCursor } from './batch.js';
 import { readBucket, writeBucket } from './bucket-codec.js';
 import type { CommandDefinition } from './command.js';
 import { firstKeyIn } from './command-keys.js';
@@ -71,7 +71,6 @@ import {
   CLOCK_BEHIND,
   type GroupStateMachine,
   type LogEngineProvider,
-  type SessionStamp,
 } from './types.js';
 
 export interface StateMachineOptions {
@@ -511,11 +510,6 @@ class StateMachine implements GroupStateMachine {
     this.#late.begin(this.buckets.values());
     this.#missing.begin(appliedIndex, this.lastChange);
     return this.#missing.since;
-  }
-
-  outcomeOf({ session, sequence }: SessionStamp): Reply | undefined {
-    const outcome = this.#sessions.recall(sessionToKey(session), sequence);
-    return outcome === APPLIED ? REPLY_FORGOTTEN : outcome;
   }
 
   lacksSlotOf({ bucketId, definition, args }: BucketCommand): boolean {

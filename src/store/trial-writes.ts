@@ -10,7 +10,7 @@ import type { KeyPlaces } from '../base/key-places.js';
 import type { EngineRecord } from '../engine/types.js';
 import { checkArity } from './arguments.js';
 import { Refusal } from './collections/refusal.js';
-import { storedString, stringIn } from './collections/stored-value.js';
+import { piecesIn, storedString, stringIn } from './collections/stored-value.js';
 import type { CommandDefinition, ExecutionContext, KeySpace } from './command.js';
 import type { RetentionKeeper } from './retention.js';
 import type { Scripts } from './scripts/scripts.js';
@@ -94,7 +94,10 @@ export class TrialWrites implements KeySpace, ExecutionContext {
   #stored(key: Buffer): EngineRecord | undefined {
     const record = this.#keeper.recordOf(key);
     const isDead = record !== undefined && record.expiresAtMs !== 0 && record.expiresAtMs <= this.nowMs;
-    return isDead ? undefined : record;
+    if (record === undefined || isDead) return undefined;
+    // What a command needs for a string in pieces is estimated from the length alone. Untouched zeros take no memory.
+    const length = piecesIn(record.value)?.length;
+    return length === undefined ? record : { ...record, value: Buffer.alloc(length) };
   }
 
   put(key: Buffer, value: Buffer, expiresAtMs: number): void {

@@ -228,8 +228,6 @@ export interface GroupStateMachine {
    * Returns the entry as of which their content must be, or a later one.
    */
   awaitMissing(appliedIndex: number): number;
-  /** The remembered answer to a write that was applied before; undefined: it was not applied, as far as is known. */
-  outcomeOf(stamp: SessionStamp): Reply | undefined;
   /** Does the command concern a slot that is missing here? */
   lacksSlotOf(command: BucketCommand): boolean;
   /** The time of the last applied entry (milliseconds since 1970), never decreasing. */

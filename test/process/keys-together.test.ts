@@ -70,10 +70,12 @@ test.each(['yes', 'no'])('cluster clients are led to its group (cluster-redirect
   }
 });
 
-test('a backup brings its keys into a bucket that spreads them, and back', async () => {
+test('a backup brings its keys into a bucket that spreads them, and back, and into an eventual one', async () => {
   const client = await createClient({ url: `redis://${cluster.nodes[1]!.resp}` }).connect();
   const entries = Array.from({ length: 500 }, (_, i) => [`key:${i}`, String(i)] as const);
-  await client.mSet(Object.fromEntries(entries));
+  // It is stored in pieces, which are in another slot in each bucket.
+  const large = '0123456789abcdefghi'.repeat(60_000);
+  await client.mSet(Object.fromEntries([...entries, ['large', large]]));
   await quoin('bucket', 'create', 'spread');
   await quoin('bucket', 'create', 'together', '--keys', 'together');
   expect(await quoin('bucket', 'describe', 'together')).toContain('keys: together');
@@ -86,10 +88,14 @@ test('a backup brings its keys into a bucket that spreads them, and back', async
     await quoin('restore', file, '--bucket', `${from}=${to}`);
     const bucket = (await quoin('bucket', 'describe', to, '--json')).trim();
     await client.sendCommand(['SELECT', to]);
-    expect(await client.dbSize(), bucket).toBe(entries.length);
+    expect(await client.dbSize(), bucket).toBe(entries.length + 1);
+    expect((await client.get('large')) === large).toBe(true);
     expect(await client.get('key:499')).toBe('499');
   }
   // One command reads them all where they live together.
   expect(await client.mGet(entries.map(([key]) => key))).toEqual(entries.map(([, value]) => value));
+  await quoin('restore', join(directory, 'default.quoin'), '--bucket', 'default=quorum');
+  await client.sendCommand(['SELECT', 'quorum']);
+  expect((await client.get('large')) === large).toBe(true);
   client.destroy();
 });

@@ -39,16 +39,41 @@ async function leaderships(fleet: Fleet): Promise<Leadership[] | undefined> {
   return seen;
 }
 
-/** Asks again and again until told to stop; returns how often it was answered. */
-async function ping(client: RealClient, stopped: () => boolean): Promise<number> {
-  let answers = 0;
+/** Writes and reads a small key in the slot of the large one until told to stop; returns how long each of these requests took. */
+async function useSameSlot(client: RealClient, key: string, stopped: () => boolean): Promise<number[]> {
+  const waitsMs: number[] = [];
   while (!stopped()) {
-    expect(await client.call('PING')).toBe('PONG');
-    answers++;
+    const value = String(waitsMs.length);
+    for (const [words, answer] of [
+      [['SET', key, value], 'OK'],
+      [['GET', key], value],
+    ] as const) {
+      const begunMs = performance.now();
+      expect(await client.call(...words)).toBe(answer);
+      waitsMs.push(performance.now() - begunMs);
+    }
     // Leaves the processors to the nodes.
-    await delay(10);
+    await delay(20);
   }
-  return answers;
+  return waitsMs;
+}
+
+/** Does the work while small requests go to all nodes, and prints how long they wait. */
+async function besideSmallRequests(
+  what: string,
+  clients: readonly RealClient[],
+  work: () => Promise<void>,
+): Promise<void> {
+  let isOver = false;
+  const using = Promise.all(clients.map((client, n) => useSameSlot(client, `{large}${n}`, () => isOver)));
+  const working = work().finally(() => {
+    isOver = true;
+  });
+  const waitsMs = (await Promise.all([using, working]))[0].flat().sort((left, right) => left - right);
+  const [median, longest] = [waitsMs[waitsMs.length >> 1]!, waitsMs.at(-1)!].map(Math.round);
+  process.stdout.write(
+    `While ${what}, ${waitsMs.length} small requests took ${median} ms, at most ${longest} ms\n`,
+  );
 }
 
 /** On a machine with much else to do the answer may come too late to be told, and the next value meet the one before. */
@@ -71,7 +96,7 @@ const CAMPAIGN_MB = Number(process.env.QUOIN_LARGE_MB ?? 0);
  */
 const ELECTION_TIMEOUT = CAMPAIGN_MB > 0 ? '20s' : '3s';
 
-test('values of the greatest size unseat no leader, and nodes answer meanwhile', async () => {
+test('values of the greatest size unseat no leader, and small requests are answered meanwhile', async () => {
   await withFleet({ cluster: { electionTimeout: ELECTION_TIMEOUT } }, async (fleet) => {
     const clients = await Promise.all(
       fleet.nodes.flatMap(({ resp }) => [
@@ -84,19 +109,20 @@ test('values of the greatest size unseat no leader, and nodes answer meanwhile',
     const before = await waitFor('every group to be led by its first member', PATIENCE_MS, () =>
       leaderships(fleet),
     );
-    let stop = false;
-    const answers = askers.map((asker) => ping(asker, () => stop));
     const value = Buffer.alloc(LIMITS.maxValueBytes, 'v');
-    try {
+    await besideSmallRequests('128 MiB were written twice', askers, async () => {
       // One of these two at least does not lead the key's group.
       for (const writer of writers.slice(0, 2)) expect(await set(writer, value)).toMatch(/^(OK|UNKNOWN )/);
       await waitFor('the value to be there', PATIENCE_MS, async () =>
         (await writers[0]?.call('STRLEN', 'large')) === value.length ? true : undefined,
       );
-    } finally {
-      stop = true;
-    }
-    for (const count of await Promise.all(answers)) expect(count).toBeGreaterThan(0);
+    });
+    await besideSmallRequests('128 MiB were read', askers, async () => {
+      const answer = await fetch(`http://${fleet.node('n1').http}/v1/kv/default/large`);
+      let readBytes = 0;
+      for await (const part of answer.body ?? []) readBytes += (part as Uint8Array).length;
+      expect(readBytes).toBe(value.length);
+    });
     expect(await leaderships(fleet)).toEqual(before);
     for (const client of clients) client.close();
   });
@@ -272,14 +298,12 @@ test(
         reader.close();
       }
       if (CAMPAIGN_MB === 0) expect(await termOfFirst(fleet)).toBe(term);
-      else {
-        const seconds = (ms: number): string => (ms / 1000).toFixed(1);
-        process.stdout.write(
-          `${VALUES} values of 100 MB written in ${seconds(writtenMs - begunMs)} s, ${refusals.length} times tried again; refilled ${seconds(refilledMs - writtenMs)} s later. ` +
-            `Small requests: ${2 * small.answers} answered, the slowest after ${seconds(small.longestMs)} s, ${small.repeats} tried again. ` +
-            `Term ${term} became ${await termOfFirst(fleet)}\n`,
-        );
-      }
+      const seconds = (ms: number): string => (ms / 1000).toFixed(1);
+      process.stdout.write(
+        `${VALUES} values of ${VALUE_BYTES / MEBIBYTE} MiB written in ${seconds(writtenMs - begunMs)} s, ${refusals.length} times tried again; refilled ${seconds(refilledMs - writtenMs)} s later. ` +
+          `Small requests: ${2 * small.answers} answered, the slowest after ${seconds(small.longestMs)} s, ${small.repeats} tried again. ` +
+          `Term ${term} became ${await termOfFirst(fleet)}\n`,
+      );
     });
   },
   2 * LONG_MS,

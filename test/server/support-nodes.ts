@@ -22,6 +22,7 @@ import { createNode } from '../../src/server/create-node.js';
 import type { NodeDependencies } from '../../src/server/life.js';
 import type { Node } from '../../src/server/node.js';
 import type { Reply } from '../../src/store/reply.js';
+import type { SessionStamp } from '../../src/store/types.js';
 import type { TopologyName } from '../../src/topology/names.js';
 import { nodesOf, type ShardDescription } from '../../src/topology/static/shards.js';
 import { bytes, command, plain, type Word } from '../support/test-machine.js';
@@ -65,6 +66,9 @@ export interface RunOptions {
   readonly bucket?: string;
   readonly consistency?: ReadConsistency;
   readonly quorum?: QuorumChoice;
+  /** Requests with the same one are a pipeline. */
+  readonly client?: object;
+  readonly session?: SessionStamp;
 }
 
 export const DEFAULT_BUCKET: BucketSpecification = {
@@ -274,8 +278,9 @@ export class NodeWorld {
       args: words.slice(1).map(bytes),
       completion: { complete: (reply) => replies.push(reply) },
       consistency: options.consistency ?? 'linearizable',
-      ordered: false,
-      session: undefined,
+      ordered: options.client !== undefined,
+      client: options.client,
+      session: options.session,
       quorum: options.quorum,
     });
     return replies;

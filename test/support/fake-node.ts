@@ -298,6 +298,7 @@ export class FakeStore {
       for (const keyspace of this.keyspaces.values()) keyspace.clear();
     },
     removeExpired: () => false,
+    executeWithPieces: () => null,
     evict: () => false,
     versionOf: (bucketId, key) => {
       const keyspace = this.keyspaces.get(bucketId);

@@ -1,4 +1,5 @@
 /** A router over routes to linearizable buckets, without the rest of a node. */
+import { SeededRandom } from '../../sim/random.js';
 import type { Clock } from '../../src/env/env.js';
 import type { Route } from '../../src/replication/request.js';
 import { Router } from '../../src/server/router.js';
@@ -16,7 +17,8 @@ const NO_CLOCK: Pick<Clock, 'setTimer'> = { setTimer: () => ({ cancel: () => {} 
 
 export function routerOf({ routes, owners, clock = NO_CLOCK, beginLogs }: RouterOptions): Router {
   return new Router({
-    clock: { defer: (callback) => void setImmediate(callback), ...clock },
+    clock: { defer: (callback) => void setImmediate(callback), monotonicMs: () => 0, ...clock },
+    env: { random: new SeededRandom('router') },
     known: {
       get current() {
         const slotOwners = owners();

@@ -13,13 +13,7 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import {
-  type Completion,
-  isLargeRequest,
-  type QuorumChoice,
-  type ReadConsistency,
-  type Request,
-} from '../../replication/request.js';
+import type { Completion, QuorumChoice, ReadConsistency, Request } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
 import type { Reply } from '../../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../../store/types.js';
@@ -63,8 +57,7 @@ class SessionOperation implements Request, Completion {
   readonly consistency: ReadConsistency;
   readonly quorum: QuorumChoice | undefined;
   readonly ordered: boolean;
-  readonly followsLarge: boolean;
-  readonly #isLarge: boolean;
+  readonly client: object;
   readonly session: SessionStamp | undefined;
   readonly completion = this;
   readonly #stream: SessionStream;
@@ -84,9 +77,7 @@ class SessionOperation implements Request, Completion {
     this.consistency = consistency;
     this.quorum = quorum;
     this.ordered = ordered;
-    this.followsLarge = stream.unansweredLarge > 0;
-    this.#isLarge = this.followsLarge || isLargeRequest(args);
-    if (this.#isLarge) stream.unansweredLarge++;
+    this.client = stream;
     this.session = session;
     this.#stream = stream;
     this.#pending = pending;
@@ -95,7 +86,6 @@ class SessionOperation implements Request, Completion {
 
   complete(reply: Reply): void {
     if (this.definition.isWrite) this.#stream.unansweredWrites--;
-    if (this.#isLarge) this.#stream.unansweredLarge--;
     this.#stream.count(this.definition, this.#pending);
     this.#stream.finished(this.#pending, this.#index, resultOf(this.definition, reply));
   }
@@ -121,8 +111,6 @@ export class SessionStream {
   #hasEnded = false;
   #failure: unknown;
   unansweredWrites = 0;
-  /** Large operations without a result, and all operations behind them. */
-  unansweredLarge = 0;
 
   constructor(gateway: GrpcGateway, call: Call) {
     this.#gateway = gateway;

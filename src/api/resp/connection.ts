@@ -71,7 +71,6 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   readonly #parser: RequestParser;
 
   pendingWrites = 0;
-  pendingLarge = 0;
   dirty = false;
   /** As in `SpacedClient`. */
   activeIn = 0;
@@ -305,7 +304,6 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     );
     this.#replies.append(request);
     if (request.isWrite) this.pendingWrites++;
-    if (request.isLarge) this.pendingLarge++;
     this.session.tracking?.submitted(request.bucket, definition, args);
     this.#server.node.submit(request);
   }
@@ -316,7 +314,6 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       if (pending.reply instanceof ErrorReply) this.session.tracking?.writeFailed();
     }
     if (pending instanceof StoreRequest) {
-      if (pending.isLarge) this.pendingLarge--;
       this.#replies.storeAnswered(pending);
       if (this.#idleWaiters.length > 0 && this.#replies.idle) {
         for (const resolve of this.#idleWaiters.splice(0)) resolve();
@@ -567,7 +564,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       completion,
       consistency,
       ordered: this.pendingWrites > 0,
-      followsLarge: this.pendingLarge > 0,
+      client: this,
       session: undefined,
       quorum: session.quorum,
       groups: definition.scope === 'keys' ? undefined : groupsSeenBy(session, definition, this.#server),

@@ -8,13 +8,7 @@
  * Invariant: `complete` is called exactly once. A second call is a bug in the node and stops it.
  */
 import { invariant } from '../../base/errors.js';
-import {
-  type Completion,
-  isLargeRequest,
-  type QuorumChoice,
-  type ReadConsistency,
-  type Request,
-} from '../../replication/request.js';
+import type { Completion, QuorumChoice, ReadConsistency, Request } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
 import type { Reply } from '../../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../../store/types.js';
@@ -28,8 +22,6 @@ export interface ReplyOwner {
   readonly session: ClientSession;
   /** Number of unanswered writes. While there are any, later requests are `ordered`. */
   readonly pendingWrites: number;
-  /** Number of unanswered requests that are large or follow a large one. While there are any, later requests have `followsLarge`. */
-  readonly pendingLarge: number;
   /** Called when a request has its reply. */
   completed(pending: PendingReply): void;
 }
@@ -86,9 +78,7 @@ export class StoreRequest extends PendingReply implements Request {
   readonly completion: Completion;
   readonly consistency: ReadConsistency;
   readonly ordered: boolean;
-  readonly followsLarge: boolean;
-  /** True: this request or an unanswered one before it is large. */
-  readonly isLarge: boolean;
+  readonly client: object;
   readonly session: SessionStamp | undefined;
   readonly quorum: QuorumChoice | undefined;
   readonly groups: ReadonlySet<number> | undefined;
@@ -115,8 +105,7 @@ export class StoreRequest extends PendingReply implements Request {
     this.completion = this;
     this.consistency = session.readConsistency;
     this.ordered = owner.pendingWrites > 0;
-    this.followsLarge = owner.pendingLarge > 0;
-    this.isLarge = this.followsLarge || isLargeRequest(args);
+    this.client = owner;
     this.quorum = target === undefined ? session.quorum : target.quorum;
     this.groups = groups;
     this.#transform = transform;

@@ -5,6 +5,7 @@ import { asError, QuoinError } from '../../base/errors.js';
 import { isOfElements } from '../../base/key-places.js';
 import { type BackupHead, type BackupPiece, readBackup } from '../../server/backup/format.js';
 import type { CliIo } from '../io.js';
+import { isPiece } from './pieces.js';
 
 const READ_BYTES = 1024 * 1024;
 
@@ -27,7 +28,7 @@ export async function* bytesOf(file: string, io: CliIo): AsyncGenerator<Buffer, 
 
 export interface BackupSummary {
   readonly head: BackupHead;
-  /** Number of keys by bucket id. The elements of collections are keys of a hidden bucket. */
+  /** Number of keys by bucket id. The elements of collections are keys of a hidden bucket; the pieces of strings do not count. */
   readonly keys: ReadonlyMap<number, number>;
   readonly totalKeys: number;
   /** Size of all keys and values. */
@@ -44,8 +45,9 @@ export class Tally {
   add(piece: BackupPiece): void {
     if (piece.kind === 'head') this.#head = piece.head;
     if (piece.kind !== 'records') return;
-    for (const { bucketId, key, value } of piece.records) {
-      this.#keys.set(bucketId, (this.#keys.get(bucketId) ?? 0) + 1);
+    for (const record of piece.records) {
+      const { bucketId, key, value } = record;
+      if (!isPiece(record)) this.#keys.set(bucketId, (this.#keys.get(bucketId) ?? 0) + 1);
       this.dataBytes += key.length + value.length;
       if (!isOfElements(bucketId)) this.totalKeys++;
     }

@@ -12,6 +12,7 @@ import type { CliIo } from '../io.js';
 import { Amounts, keysText } from './amounts.js';
 import { findMoment } from './archive.js';
 import { isPlaced, placingCommand } from './collections.js';
+import { isPiece, LargeStrings } from './pieces.js';
 import { type BackupPart, checkBackup, piecesOf } from './reading.js';
 import { RecordWriter, type WrittenRecord } from './record-writer.js';
 import { MARK_KEY, prepareTargets, renamesIn, type Target } from './targets.js';
@@ -73,6 +74,7 @@ class Restore {
   readonly #options: RestoreOptions;
   readonly #isArchive: boolean;
   readonly #writer: RecordWriter;
+  readonly #large: LargeStrings;
   readonly #keys = new Map<number, number>();
   #targets: ReadonlyMap<number, Target> = new Map();
   #expired = 0;
@@ -81,6 +83,7 @@ class Restore {
     this.#isArchive = isArchive;
     this.#options = options;
     this.#writer = new RecordWriter(options.commands);
+    this.#large = new LargeStrings(isArchive);
   }
 
   get writtenKeys(): number {
@@ -101,10 +104,21 @@ class Restore {
   async write(record: BackupRecord): Promise<void> {
     const target = this.#targets.get(ownerIdOf(record.bucketId));
     if (target === undefined) return;
-    if (target.isLinearizable && isPlaced(record, target.from, this.#isArchive)) {
-      await this.#place(target, record);
-      return;
-    }
+    if (isPiece(record)) {
+      const whole = await this.#large.addPiece(record, target.from);
+      if (whole !== undefined) await this.#set(target, whole);
+    } else if (!this.#large.noteKey(record, target.from)) await this.#bring(target, record);
+    // The string is written at the end. Until then the key must not keep the head of a collection that has been renamed since.
+    else if (record.moment > 0) await this.#bring(target, { ...record, isRemoved: true });
+  }
+
+  #bring(target: Target, record: BackupRecord): Promise<void> {
+    const isStored = target.isLinearizable && isPlaced(record, target.from, this.#isArchive);
+    return isStored ? this.#place(target, record) : this.#set(target, record);
+  }
+
+  /** Writes a string as a client would. */
+  async #set(target: Target, record: BackupRecord): Promise<void> {
     const hasExpired = record.expiresAtMs !== 0 && record.expiresAtMs <= Date.now();
     if (record.moment > 0 && (record.isRemoved || hasExpired)) {
       // An earlier record of the same key may already be written.
@@ -137,6 +151,10 @@ class Restore {
 
   /** Removes the marks, because the restore is complete. */
   async finish(atMs: number): Promise<Restored> {
+    // The removal of a key must not share a batch with its string, which would replace it there.
+    await this.#writer.finish();
+    for await (const record of this.#large.rest())
+      await this.#set(this.#targets.get(record.bucketId)!, record);
     await this.#writer.finish();
     for (const [id, { name }] of this.#targets) {
       const bucket = this.#options.commands.in(name);
@@ -146,6 +164,10 @@ class Restore {
     }
     const buckets = [...this.#targets].map(([id, { name }]) => ({ name, keys: this.#keys.get(id) ?? 0 }));
     return { atMs, buckets, expired: this.#expired };
+  }
+
+  close(): Promise<void> {
+    return this.#large.close();
   }
 
   /** Writes the records that were read before the failure. */
@@ -206,5 +228,6 @@ export async function restoreFile(file: string, io: CliIo, options: RestoreOptio
     throw new QuoinError(error.code, text, { cause: error, remedy: error.remedy });
   } finally {
     amounts.end();
+    await restore.close();
   }
 }

@@ -122,13 +122,10 @@ export class CommandBatches {
     return this.#builder.sizeBytes + this.#delayedBytes;
   }
 
-  /**
-   * Proposes the batches that are due. `all`: also commands that would usually wait for more, because the next one is large and
-   * would delay them.
-   */
-  propose(nowMs: number, all = false): void {
+  /** Proposes the batches that are due. */
+  propose(nowMs: number): void {
     if (this.#delayed.length > 0) this.#proposeDelayed(nowMs);
-    if (!this.#isDue(nowMs) && !(all && this.#builder.commandCount > 0)) return;
+    if (!this.#isDue(nowMs)) return;
     const requests = this.#requests;
     const bucketIds = this.#bucketIds;
     const hasScripts = this.#scriptsMs > 0;
@@ -154,14 +151,8 @@ export class CommandBatches {
     return undefined;
   }
 
-  #takeTurn(): boolean {
-    const hasTurn = this.hasTurn();
-    if (hasTurn) this.#turn = undefined;
-    return hasTurn;
-  }
-
   /** Returns whether a large batch may enter this node's log now. If not, its turn is awaited from now on. */
-  hasTurn(): boolean {
+  #takeTurn(): boolean {
     if (this.#turn === undefined) {
       this.#turn = 'awaited';
       const { log, pump } = this.#replica.host;
@@ -170,7 +161,9 @@ export class CommandBatches {
         pump.markDirty(this.#replica);
       });
     }
-    return this.#turn === 'come';
+    if (this.#turn !== 'come') return false;
+    this.#turn = undefined;
+    return true;
   }
 
   #giveBack({ requests, upkeep }: GatheredBatch, refusal: Refusal): void {

@@ -52,7 +52,6 @@ import { type PendingRequest, TranslatedRequest } from './pending.js';
 import { RecordRepair } from './record-repair.js';
 import { Replica } from './replica.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
-import { RequestLine } from './request-line.js';
 import { type KeyAtVersion, RetentionUpkeep } from './retention-upkeep.js';
 import { type DivergenceListener, SlotComparison } from './slot-comparison.js';
 import { SlotFetcher } from './slot-fetcher.js';
@@ -87,7 +86,6 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   readonly #time: LogTime;
   readonly #aheadOfCluster = new ClockDifference();
   readonly #batches: CommandBatches;
-  readonly #line = new RequestLine();
   #gatheredReads: PendingRequest[] = [];
   readonly #buckets: LogBuckets;
   readonly #expiry: ExpiryUpkeep;
@@ -369,14 +367,12 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   get pendingRequests(): number {
-    return this.#batches.requestCount + this.#line.requestCount + this.#gatheredReads.length;
+    return this.#batches.requestCount + this.#gatheredReads.length;
   }
 
   /** Size of the data that must be written and applied before a new request. */
   get backlogBytes(): number {
-    return (
-      this.#batches.sizeBytes + this.#line.sizeBytes + this.groupLog.payloadBytesAfter(this.appliedIndex)
-    );
+    return this.#batches.sizeBytes + this.groupLog.payloadBytesAfter(this.appliedIndex);
   }
 
   /** Accepts a request for the log. It is answered later, or given back. */
@@ -481,36 +477,12 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
       this.#gatheredReads = [];
       this.registerReads(reads, nowMs);
     }
-    this.#gatherLarge(nowMs);
     this.#batches.propose(nowMs);
-  }
-
-  /** Puts large requests whose turn has come into the log, after the commands that were collected before. */
-  #gatherLarge(nowMs: number): void {
-    // The entries that this leader took over may contain an earlier attempt of one of these requests.
-    if (this.#line.isEmpty || !this.hasAppliedInherited) return;
-    if (!this.#time.mayStamp(nowMs) || this.#hold.isHolding(nowMs)) return;
-    for (;;) {
-      const request = this.#line.next(() => this.#batches.hasTurn());
-      if (request === undefined) return;
-      const outcome = request.definition.isWrite ? this.machine.outcomeOf(request.stamp) : undefined;
-      if (this.machine.lacksSlotOf(request)) request.refuse('moved');
-      else if (outcome !== undefined) this.#answer(request, outcome, this.appliedIndex);
-      else {
-        this.#batches.propose(nowMs, true);
-        this.#enqueueThroughLog(request);
-      }
-    }
   }
 
   #answer(request: PendingRequest, reply: Reply, index: number): void {
     if (this.#gate === undefined) this.#openCuts.answer(request, reply);
     else this.#gate.answer(request, reply, index);
-  }
-
-  /** Whether there are commands that are not in the log yet. */
-  get #hasWaiting(): boolean {
-    return this.#batches.isWaiting || !this.#line.isEmpty;
   }
 
   /** Returns whether the request was answered without the slots that it concerns. */
@@ -569,7 +541,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     }
     this.#buckets.applied();
     // Commands that were collected in the meantime can be proposed now.
-    if (this.#hasWaiting) this.host.pump.markDirty(this);
+    if (this.#batches.isWaiting) this.host.pump.markDirty(this);
   }
 
   override serveRead(request: PendingRequest): void {
@@ -611,14 +583,12 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
 
   protected override refusePending(): void {
     const refuseAll = this.#batches.clear();
-    const refuseLine = this.#line.clear();
     this.#buckets.forget();
     this.#upkeep.forget();
     this.#hold.end();
     this.#openCuts.lost();
     this.#gate?.giveBack();
     refuseAll();
-    refuseLine();
   }
 
   protected override leave(): void {
@@ -662,7 +632,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     super.tick(nowMs);
     if (this.#upkeep.isNeeded && !this.failed && !this.stateMissing) this.guard(() => this.#upkeep.tidy());
     if (this.failed) return;
-    if (this.#hasWaiting || this.#slotIntake.awaitedCount > 0) this.host.pump.markDirty(this);
+    if (this.#batches.isWaiting || this.#slotIntake.awaitedCount > 0) this.host.pump.markDirty(this);
     this.machine.isAlone = this.otherMembers().length === 0;
     if (!this.leading) this.slotMover.rest();
     this.guard(() => {
@@ -698,18 +668,13 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.addControl(bucketId, definition, expiryArguments(keys, places));
   }
 
-  #takeForLog(request: PendingRequest): void {
-    if (request.waitsForLarge === true) this.#line.add(request);
-    else this.#enqueueThroughLog(request);
-  }
-
   /** The next entry carries the source of this script. */
   #takeAgain(request: PendingRequest): void {
     if (this.accepts) this.#takeForLog(request);
     else request.refuse('not-leader');
   }
 
-  #enqueueThroughLog(request: PendingRequest): void {
+  #takeForLog(request: PendingRequest): void {
     if (this.#upkeep.isNeeded || this.machine.isFull(request.bucketId)) {
       const admission = this.#upkeep.admit(request, this.#noteUseTime());
       if (admission === 'overloaded') {

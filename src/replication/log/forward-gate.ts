@@ -4,7 +4,7 @@
  * them they would overtake the first. So every later request is given back too, until the first one has arrived again or is known
  * to be answered.
  *
- * Invariant: among the requests of one process in one lane to one group, none is accepted while one with a lower sequence number
+ * Invariant: among the requests of one process to one log, none is accepted while one with a lower sequence number
  * still has to be repeated.
  */
 import type { NodeId } from '../../protocol/log-core.js';
@@ -16,32 +16,38 @@ interface GivenBack {
 }
 
 export class ForwardGate {
-  readonly #peers = new Map<NodeId, { readonly boot: string; readonly lanes: Map<number, GivenBack> }>();
+  readonly #peers = new Map<NodeId, { readonly boot: string; readonly logs: Map<number, GivenBack> }>();
 
   /** Returns whether this request may be executed. All sequence numbers below `acknowledgedBelow` are answered. */
-  admits(from: NodeId, boot: string, lane: number, sequence: number, acknowledgedBelow: number): boolean {
+  admits(
+    from: NodeId,
+    boot: string,
+    logNumber: number,
+    sequence: number,
+    acknowledgedBelow: number,
+  ): boolean {
     const peer = this.#peers.get(from);
-    const given = peer?.boot === boot ? peer.lanes.get(lane) : undefined;
+    const given = peer?.boot === boot ? peer.logs.get(logNumber) : undefined;
     if (peer === undefined || given === undefined) return true;
     const { sequences } = given;
     while (given.head < sequences.length && sequences[given.head]! < acknowledgedBelow) given.head++;
     const lowest = sequences[given.head];
     if (lowest !== undefined && lowest < sequence) return false;
     if (lowest === sequence) given.head++;
-    if (given.head === sequences.length) peer.lanes.delete(lane);
+    if (given.head === sequences.length) peer.logs.delete(logNumber);
     return true;
   }
 
   /** Records that a request of a peer was given back. */
-  gaveBack(from: NodeId, boot: string, lane: number, sequence: number): void {
+  gaveBack(from: NodeId, boot: string, logNumber: number, sequence: number): void {
     let peer = this.#peers.get(from);
     if (peer?.boot !== boot) {
-      peer = { boot, lanes: new Map() };
+      peer = { boot, logs: new Map() };
       this.#peers.set(from, peer);
     }
-    const given = peer.lanes.get(lane);
+    const given = peer.logs.get(logNumber);
     if (given === undefined) {
-      peer.lanes.set(lane, { sequences: [sequence], head: 0 });
+      peer.logs.set(logNumber, { sequences: [sequence], head: 0 });
       return;
     }
     const { sequences } = given;

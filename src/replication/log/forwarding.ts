@@ -24,7 +24,7 @@ import { ANSWER_TOO_LARGE, isLongerThan } from '../../store/reply-parts.js';
 import type { SessionStamp } from '../../store/types.js';
 import type { ForwardGate } from './forward-gate.js';
 import type { PendingRequest, Refusal } from './pending.js';
-import { FIRST_LARGE_SEQUENCE, laneNumber, type RouteSessions } from './route-session.js';
+import type { RouteSessions } from './route-session.js';
 
 const FLAG_THROUGH_LOG = 1;
 const FLAG_OWN_SESSION = 2;
@@ -127,7 +127,6 @@ export class RemoteRequest implements PendingRequest {
   readonly throughLog: boolean;
   readonly slotsTag: number | undefined;
   readonly clientBehindMs: number;
-  readonly waitsForLarge: boolean;
   readonly #peers: PeerHub;
   readonly #answerKind: MessageKind;
   readonly #from: NodeId;
@@ -158,13 +157,12 @@ export class RemoteRequest implements PendingRequest {
     this.#logNumber = logNumber;
     this.#sequence = reader.varint();
     const acknowledgedBelow = reader.varint();
-    this.waitsForLarge = this.#sequence >= FIRST_LARGE_SEQUENCE;
     const flags = reader.u8();
     this.#knowsRepeats = (flags & FLAG_KNOWS_REPEATS) !== 0;
     this.stamp =
       (flags & FLAG_OWN_SESSION) === 0
         ? {
-            session: sessions.of(from, this.#boot, logNumber, this.waitsForLarge),
+            session: sessions.of(from, this.#boot, logNumber),
             sequence: this.#sequence,
             acknowledgedBelow,
           }
@@ -187,12 +185,7 @@ export class RemoteRequest implements PendingRequest {
     this.isRepeat = isLarge && largeInHand.has(this.#nameInHand);
     if (isLarge) largeInHand.add(this.#nameInHand);
     this.isAdmitted =
-      this.isRepeat || gate.admits(from, this.#boot, this.#lane, this.#sequence, acknowledgedBelow);
-  }
-
-  /** Each lane keeps its order separately. */
-  get #lane(): number {
-    return laneNumber(this.#logNumber, this.waitsForLarge);
+      this.isRepeat || gate.admits(from, this.#boot, logNumber, this.#sequence, acknowledgedBelow);
   }
 
   answer(reply: Reply): void {
@@ -246,7 +239,7 @@ export class RemoteRequest implements PendingRequest {
     this.#largeInHand.delete(this.#nameInHand);
     // Requests for other slots need not wait for a request whose slot has moved.
     if (!['overloaded', 'moved', 'missing', 'no-room', 'no-replicas'].includes(refusal))
-      this.#gate.gaveBack(this.#from, this.#boot, this.#lane, this.#sequence);
+      this.#gate.gaveBack(this.#from, this.#boot, this.#logNumber, this.#sequence);
     if (this.#begin(STATUS_OF[refusal]) !== undefined) this.#peers.endMessage(this.#from, false);
   }
 

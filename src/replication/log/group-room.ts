@@ -18,9 +18,11 @@ export class GroupRoom {
 
   takes({ definition, args }: Pick<PendingRequest, 'definition' | 'args'>): boolean {
     const { room } = this.#host;
-    const isLarge = args.some(({ length }) => length >= LARGE_WRITE_BYTES);
+    const announcedBytes = definition.announcedBytes?.(args) ?? 0;
+    const isLarge = announcedBytes > 0 || args.some(({ length }) => length >= LARGE_WRITE_BYTES);
     if ((!room.isScarceAnywhere && !isLarge) || !needsRoom(definition)) return true;
-    if (isLarge && !room.hasRoomFor(args.reduce((sum, { length }) => sum + length, 0))) return false;
+    if (isLarge && !room.hasRoomFor(args.reduce((sum, { length }) => sum + length, announcedBytes)))
+      return false;
     return !room.isScarceAnywhere || this.#hasMajority();
   }
 

@@ -32,6 +32,7 @@ import type { Leaders } from './leaders.js';
 import { answerLogWanted } from './log-exchange.js';
 import { groupOfLog, type LogProtocol, logNumberOf } from './log-protocol.js';
 import { LogReplica } from './log-replica.js';
+import { LogRoute } from './log-route.js';
 import type { MemberId } from './member-ids.js';
 import { type MemberStep, nextMemberStep } from './member-steps.js';
 import { recoverGroup } from './recovery.js';
@@ -40,7 +41,6 @@ import { ReplicaDonor } from './replica-donor.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 import { ReplicaReads } from './replica-reads.js';
 import type { ReplicatedLogs } from './replicated-logs.js';
-import { RequestLanes } from './request-lanes.js';
 import { RouteSessions } from './route-session.js';
 import { MoveOrder } from './slot-moves/move-order.js';
 import { SLOT_MOVE_KINDS, type SlotMoverHost } from './slot-moves/slot-mover.js';
@@ -92,7 +92,7 @@ export class LogGroups implements ReplicationRuntime {
   readonly replication: ReplicationName;
   /** Replicas by group. */
   readonly replicas = new Map<number, DataReplica | Replica<never>>();
-  readonly routes = new Map<number, RequestLanes>();
+  readonly routes = new Map<number, LogRoute>();
   readonly replicaReads: ReplicaReads;
   readonly host: LogsHost & DataReplicaHost;
   /** Number of requests that were sent to other nodes since the start. */
@@ -167,7 +167,7 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   /** Returns the route to the group that owns the slot in the present map. */
-  routeOfSlot(slot: number): RequestLanes | undefined {
+  routeOfSlot(slot: number): LogRoute | undefined {
     return this.routes.get(this.#map?.slotOwners[slot] ?? 0);
   }
 
@@ -319,7 +319,7 @@ export class LogGroups implements ReplicationRuntime {
     this.host.memberIds.follow(map);
     for (const group of this.#groupsOf(map)) {
       if (group.id !== 0 && !this.routes.has(group.id))
-        this.routes.set(group.id, new RequestLanes(this.logOf(group.id), this));
+        this.routes.set(group.id, new LogRoute(this.logOf(group.id), this));
       const replica = this.replicas.get(group.id);
       if (replica !== undefined) replica.members = group.members;
       else if (this.#isWanted(map, group.id) && this.#hasBegun(map, group)) this.#openReplica(map, group.id);

@@ -1,6 +1,5 @@
 /**
- * Sends this node's requests to one log of a group: to its leader, wherever that is, across elections, within a deadline. Large
- * requests have a separate route (`request-lanes.ts`).
+ * Sends this node's requests to one log of a group: to its leader, wherever that is, across elections, within a deadline.
  *
  * Invariants:
  * - requests are sent in the order of their sequence numbers, and sent again in that order after a change of leader or a broken
@@ -36,8 +35,7 @@ import type { LogGroups } from './log-groups.js';
 import { groupOfLog } from './log-protocol.js';
 import type { PendingRequest, Refusal } from './pending.js';
 import type { ReplicaReads } from './replica-reads.js';
-import type { RequestLanes } from './request-lanes.js';
-import { FIRST_LARGE_SEQUENCE, routeSession } from './route-session.js';
+import { routeSession } from './route-session.js';
 
 /** A forwarded request without an answer is sent again after this time, if nothing is queued on the link. */
 const RESEND_MS = 2000;
@@ -55,7 +53,7 @@ function sizeOf(args: readonly Buffer[]): number {
 /** The parts of the protocol's logs that a route uses. */
 export type RouteGroups = Pick<LogGroups, 'member' | 'requestsForwarded'> & {
   /** Returns the route to the group that owns the slot in the present map. */
-  routeOfSlot(slot: number): Pick<RequestLanes, 'lane'> | undefined;
+  routeOfSlot(slot: number): LogRoute | undefined;
   readonly host: {
     readonly self: NodeId;
     readonly env: { readonly clock: Pick<Clock, 'monotonicMs'> };
@@ -89,8 +87,6 @@ class RoutedRequest implements PendingRequest, SessionStamp {
   /** The number of the route's transfer in which the request was first sent. */
   firstTransfer = 0;
   acknowledgedBelow = 0;
-  /** For a large request: the small request that must be answered first, together with those before it. */
-  follows = 0;
   readonly #route: LogRoute;
   /** The node that has the request; undefined: it still has to be sent. */
   sentTo: NodeId | undefined;
@@ -148,11 +144,7 @@ class RoutedRequest implements PendingRequest, SessionStamp {
     return this.request.definition.isWrite || this.request.ordered;
   }
 
-  get waitsForLarge(): boolean {
-    return this.#route.isForLarge;
-  }
-
-  /** Whether the request is sent in pieces. Sending it to a leader that refuses it takes long, and delays others. */
+  /** Whether the request needs several frames. Sending it to a leader that refuses it takes long, and delays others. */
   get isLarge(): boolean {
     return this.sizeBytes > LIMITS.maxFrameBytes;
   }
@@ -185,8 +177,6 @@ export class LogRoute {
   readonly #groups: RouteGroups;
   readonly #host: RouteGroups['host'];
   readonly #session: string;
-  /** For the route of large requests, the route of the small ones. */
-  readonly #small: LogRoute | undefined;
   #leader: NodeId | undefined;
   /** When a leader was last known. */
   #ledAtMs = Number.NEGATIVE_INFINITY;
@@ -209,18 +199,12 @@ export class LogRoute {
   /** When these requests are tried here again, unless the map changes before. */
   #nextTryMs = 0;
 
-  constructor(logNumber: number, groups: RouteGroups, small?: LogRoute) {
-    this.#small = small;
+  constructor(logNumber: number, groups: RouteGroups) {
     this.#logNumber = logNumber;
     this.#group = groupOfLog(logNumber);
     this.#groups = groups;
     this.#host = groups.host;
-    this.#session = routeSession(groups.host.peers.boot, logNumber, this.isForLarge);
-    if (this.isForLarge) this.#nextSequence = FIRST_LARGE_SEQUENCE;
-  }
-
-  get isForLarge(): boolean {
-    return this.#small !== undefined;
+    this.#session = routeSession(groups.host.peers.boot, logNumber);
   }
 
   get leader(): NodeId | undefined {
@@ -256,7 +240,6 @@ export class LogRoute {
   #submit(request: Request, nowMs: number, deadlineMs: number, mayHaveHappened: boolean): void {
     const routed = new RoutedRequest(this, request, this.#nextSequence++, this.#session, deadlineMs);
     routed.mayHaveHappened = mayHaveHappened;
-    if (this.#small !== undefined) routed.follows = this.#small.lastBefore(request);
     this.#window.push(routed);
     this.#windowBytes += routed.sizeBytes;
     routed.transferMs = this.#transferMs;
@@ -270,24 +253,6 @@ export class LogRoute {
     this.#dispatch(routed, nowMs);
   }
 
-  /** Returns the last unanswered request that this request of the other route must not overtake; 0: there is none. */
-  lastBefore(request: Request): number {
-    const slot = slotOfRequest(request);
-    for (let i = this.#window.length - 1; i >= this.#head; i--) {
-      const { done, sequence, request: earlier } = this.#window[i]!;
-      if (done) continue;
-      const earlierSlot = slotOfRequest(earlier);
-      // A request without a key may concern any slot.
-      if (request.ordered || slot === earlierSlot || Math.min(slot, earlierSlot) < 0) return sequence;
-    }
-    return 0;
-  }
-
-  /** Returns whether all requests up to this one are answered. */
-  #areAnswered(sequence: number): boolean {
-    return sequence < (this.#window[this.#head]?.sequence ?? this.#nextSequence);
-  }
-
   /** Called when slots have new owners. Requests for slots of other groups are sent there, in their order. */
   followSlots(): void {
     this.#movingSlots.clear();
@@ -295,7 +260,7 @@ export class LogRoute {
       const routed = this.#window[i]!;
       if (routed.done || routed.isHandedOver || routed.slotsTag !== undefined) continue;
       const slot = slotOfRequest(routed.request);
-      const route = slot < 0 ? undefined : this.#groups.routeOfSlot(slot)?.lane(this.isForLarge);
+      const route = slot < 0 ? undefined : this.#groups.routeOfSlot(slot);
       if (route !== undefined && route !== this) this.#handOver(routed, route);
       else if (routed.isHeld) {
         // The group may have received the slot again, or its refusal was wrong.
@@ -585,10 +550,6 @@ export class LogRoute {
         return;
       }
     }
-    if (this.#small !== undefined && !this.#small.#areAnswered(routed.follows)) {
-      this.#waiting = true;
-      return;
-    }
     // Only the leader sees every use of a bucket with limits, and can decide which keys to remove.
     const leader = this.#isAcceptedHere && !isBounded(request.bucket.retention) ? self : this.#leader;
     if (leader === self) {
@@ -632,7 +593,6 @@ export class LogRoute {
     const writer = peers.beginMessage(leader, MESSAGE.forwardRequests, this.#logNumber);
     if (writer === undefined) return false;
     encodeForwardedRequest(writer, forwarded);
-    // Small requests fit into a frame, and so keep their order, while large ones are sent in pieces between the frames.
-    return peers.endMessage(leader, this.isForLarge);
+    return peers.endMessage(leader);
   }
 }

@@ -38,11 +38,6 @@ export interface PendingRequest {
   readonly throughLog: boolean;
   /** For a command on all groups, the slots that the group must own (`tagOfSlots`), so that all groups together see each key once. */
   readonly slotsTag?: number | undefined;
-  /**
-   * Whether the request waits for earlier large ones, because it is large itself or follows a large one of the same client
-   * (`request-line.ts`).
-   */
-  readonly waitsForLarge?: boolean;
   /** True once no client waits for the outcome, as far as this node knows. */
   readonly done?: boolean;
   /** Either this or `refuse` is called, once. */
@@ -58,7 +53,6 @@ export class TranslatedRequest implements PendingRequest {
   readonly stamp: SessionStamp;
   readonly throughLog: boolean;
   readonly slotsTag: number | undefined;
-  readonly waitsForLarge: boolean;
   readonly #request: PendingRequest;
   readonly #restore: TranslatedCommand['restore'];
 
@@ -69,7 +63,6 @@ export class TranslatedRequest implements PendingRequest {
     this.stamp = request.stamp;
     this.throughLog = request.throughLog;
     this.slotsTag = request.slotsTag;
-    this.waitsForLarge = request.waitsForLarge === true;
     this.#request = request;
     this.#restore = restore;
   }

@@ -487,7 +487,7 @@ export abstract class Replica<Read>
   }
 
   /** Whether the state reflects all entries that were in the log when this node started to lead. */
-  protected get hasAppliedInherited(): boolean {
+  get #hasAppliedInherited(): boolean {
     return this.appliedIndex >= this.#inheritedIndex;
   }
 
@@ -496,7 +496,7 @@ export abstract class Replica<Read>
    * with them.
    */
   get #lacksInherited(): boolean {
-    return this.core.primary !== undefined && !this.hasAppliedInherited;
+    return this.core.primary !== undefined && !this.#hasAppliedInherited;
   }
 
   /** Handles a member's request for the complete state. */

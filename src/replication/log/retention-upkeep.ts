@@ -91,7 +91,7 @@ function growthByArguments({ access }: RetentionKeeper, commands: readonly Tried
   let growthBytes = 0;
   for (const { definition, args } of commands) {
     if (!definition.flags.includes('denyoom')) continue;
-    let dataBytes = 0;
+    let dataBytes = definition.announcedBytes?.(args) ?? 0;
     for (const argument of args) dataBytes += argument.length;
     growthBytes +=
       access.recordBytes(dataBytes) +

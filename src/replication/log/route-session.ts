@@ -7,36 +7,27 @@ import type { NodeId } from '../../protocol/log-core.js';
 import { groupOfLog } from './log-protocol.js';
 
 const GROUP_DIGITS = 4;
-/** The first sequence number of the session for large requests (`request-lanes.ts`). So a sequence number determines its session. */
-export const FIRST_LARGE_SEQUENCE = 2 ** 40;
 
 /** `boot` is the random id of the process, 16 hex digits. Slots and their sessions never move between the logs of two protocols. */
-export function routeSession(boot: string, logNumber: number, isForLarge = false): string {
+export function routeSession(boot: string, logNumber: number): string {
   const mixed = Number.parseInt(boot.slice(-GROUP_DIGITS), 16) ^ groupOfLog(logNumber);
-  const first = Number.parseInt(boot.slice(0, 1), 16) ^ (isForLarge ? 8 : 0);
-  return first.toString(16) + boot.slice(1, -GROUP_DIGITS) + mixed.toString(16).padStart(GROUP_DIGITS, '0');
+  return boot.slice(0, -GROUP_DIGITS) + mixed.toString(16).padStart(GROUP_DIGITS, '0');
 }
 
-/** Returns a number for each of the two lanes of a log. */
-export function laneNumber(logNumber: number, isForLarge: boolean): number {
-  return isForLarge ? -1 - logNumber : logNumber;
-}
-
-/** The sessions of other nodes, by lane of a log. They are kept so that they need not be computed for each request. */
+/** The sessions of other nodes, by log. They are kept so that they need not be computed for each request. */
 export class RouteSessions {
   readonly #nodes = new Map<NodeId, { readonly boot: string; readonly sessions: Map<number, string> }>();
 
-  of(node: NodeId, boot: string, logNumber: number, isForLarge: boolean): string {
-    const lane = laneNumber(logNumber, isForLarge);
+  of(node: NodeId, boot: string, logNumber: number): string {
     let known = this.#nodes.get(node);
     if (known?.boot !== boot) {
       known = { boot, sessions: new Map() };
       this.#nodes.set(node, known);
     }
-    let session = known.sessions.get(lane);
+    let session = known.sessions.get(logNumber);
     if (session === undefined) {
-      session = routeSession(boot, logNumber, isForLarge);
-      known.sessions.set(lane, session);
+      session = routeSession(boot, logNumber);
+      known.sessions.set(logNumber, session);
     }
     return session;
   }

@@ -16,6 +16,7 @@ import { type KeyRange, rangeOf } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import type { EngineRecord, OrderVisitor } from '../../engine/types.js';
 import type { KeySpace } from '../command.js';
+import type { JoinedStrings } from '../pieces/joined-strings.js';
 import type { ErrorReply } from '../reply.js';
 import { type CollectionId, ownerKey, sectionPrefix } from './element-keys.js';
 import { NAME_TOO_LONG, NO_COLLECTIONS, WRONG_TYPE } from './refusal.js';
@@ -23,6 +24,9 @@ import { type CollectionHead, type CollectionType, headIn, storedHead } from './
 
 /** The records of all collections of a bucket, by key (`element-keys.ts`). */
 export interface Elements {
+  readonly joined: JoinedStrings;
+  /** Does the present command pay for what it reads, as a script does? */
+  readonly isMetered: boolean;
   newId(slot: number): CollectionId;
   read(key: Buffer): EngineRecord | undefined;
   has(key: Buffer): boolean;

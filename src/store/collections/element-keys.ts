@@ -12,7 +12,8 @@
  *
  * No name or value has the slot, because a restore may put the records into another one.
  *
- * An id is the version of the command that has created the collection, and a number among those that the same command has created.
+ * An id is the version of the command that has created the collection, and a number among those that the same command has created. The
+ * pieces of a string (`pieces/pieced-string.ts`) have an id whose highest bit is set, which no version reaches.
  */
 import { slotPrefix } from '../../base/key-places.js';
 import { type KeyRange, rangeOf } from '../../base/key-range.js';
@@ -20,7 +21,7 @@ import { type KeyRange, rangeOf } from '../../base/key-range.js';
 /** 10 bytes. */
 export type CollectionId = Buffer;
 
-const ID_BYTES = 10;
+export const ID_BYTES = 10;
 const ID_AT = 2;
 const SECTION_AT = ID_AT + ID_BYTES;
 export const NAME_AT = SECTION_AT + 1;
@@ -41,6 +42,18 @@ export function newCollectionId(version: number, slot: number, number: number): 
   id.writeUInt32BE(version % 2 ** 32, 3);
   id.writeUIntBE((slot * NUMBERS_PER_SLOT + number) % 2 ** 24, 7, 3);
   return id;
+}
+
+const OF_PIECES = 0x80;
+
+/** Returns the id that the pieces of a string get in place of this one. */
+export function asIdOfPieces(id: CollectionId): CollectionId {
+  return Buffer.concat([Buffer.from([id[0]! | OF_PIECES]), id.subarray(1)]);
+}
+
+/** Returns whether this is the key of a piece of a string, or of the note about such pieces. */
+export function concernsPieces(elementKey: Buffer): boolean {
+  return (elementKey[isLeftOverKey(elementKey) ? NAME_AT : ID_AT] ?? 0) >= OF_PIECES;
 }
 
 /** The beginning of all keys of a collection. */
@@ -66,6 +79,10 @@ export function collectionOf(elementKey: Buffer): CollectionId {
   return elementKey.subarray(ID_AT, SECTION_AT);
 }
 
+export function isLeftOverKey(elementKey: Buffer): boolean {
+  return collectionOf(elementKey).equals(LEFT_OVER);
+}
+
 /** The value of a note about the range that ends before this key. */
 export function leftOverEnd(to: Buffer): Buffer {
   return to.subarray(SECTION_AT);
@@ -73,7 +90,7 @@ export function leftOverEnd(to: Buffer): Buffer {
 
 /** The removed elements that a note names; undefined: the record is an element. */
 export function leftOverIn(elementKey: Buffer, value: Buffer): KeyRange | undefined {
-  if (!collectionOf(elementKey).equals(LEFT_OVER)) return undefined;
+  if (!isLeftOverKey(elementKey)) return undefined;
   const from = Buffer.concat([elementKey.subarray(0, ID_AT), elementKey.subarray(NAME_AT)]);
   if (value.length === 0) return rangeOf({ prefix: from });
   return { from, to: Buffer.concat([from.subarray(0, SECTION_AT), value]) };

@@ -16,6 +16,8 @@ import { type KeyRange, rangeOf } from '../../base/key-range.js';
 import { firstTokenOfSlot, slotOfToken } from '../../base/slots.js';
 import type { EngineRecord, KeyRanks, OrderVisitor } from '../../engine/types.js';
 import { BucketKeySpace, type KeySpaceParts } from '../key-space.js';
+import { JoinedStrings } from '../pieces/joined-strings.js';
+import { PiecedString } from '../pieces/pieced-string.js';
 import type { ElementMemory } from '../retention.js';
 import type { BucketDescription } from '../types.js';
 import type { Elements } from './collection.js';
@@ -23,13 +25,14 @@ import {
   type CollectionId,
   collectionOf,
   collectionPrefix,
+  concernsPieces,
   leftOverEnd,
   leftOverIn,
   leftOverKey,
   newCollectionId,
   ownerKey,
 } from './element-keys.js';
-import { headIn, storedHead } from './stored-value.js';
+import { headIn, piecesIn, storedHead } from './stored-value.js';
 
 /** Elements that are removed with their collection. */
 const FEW = 16;
@@ -50,10 +53,15 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
   #leftOverCount = 0;
   /** Collections that the present command has created. */
   #created = { version: 0, count: 0 };
+  readonly joined = new JoinedStrings();
 
   constructor(bucket: BucketDescription, owner: BucketKeySpace, parts: KeySpaceParts) {
     super(bucket, parts);
     this.#owner = owner;
+  }
+
+  get isMetered(): boolean {
+    return this.undo !== undefined;
   }
 
   newId(slot: number): CollectionId {
@@ -139,6 +147,8 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
 
   /** The value under a key of the owner is about to go. */
   leave(slot: number, stored: Buffer): void {
+    const pieces = piecesIn(stored);
+    if (pieces !== undefined) new PiecedString(this, slot, pieces).erase();
     const head = headIn(stored);
     if (head === undefined) return;
     const prefix = collectionPrefix(slot, head.id);
@@ -183,7 +193,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     if (range === undefined) return this.#expire(slot, key);
     const keys = this.#keysIn(slot, range, SLICE);
     for (const each of keys) this.erase(each);
-    this.#leftOverCount = Math.max(0, this.#leftOverCount - keys.length);
+    if (!concernsPieces(key)) this.#leftOverCount = Math.max(0, this.#leftOverCount - keys.length);
     if (keys.length < SLICE) return this.erase(key);
     this.#noteLeftOver(Buffer.from(key), version);
     return false;
@@ -216,7 +226,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
   }
 
   bytesUnder(stored: Buffer): number {
-    return this.#bytesPerElement * (headIn(stored)?.count ?? 0);
+    return piecesIn(stored)?.length ?? this.#bytesPerElement * (headIn(stored)?.count ?? 0);
   }
 
   override findExpired(

@@ -1,20 +1,23 @@
 /**
- * What a bucket stores under a user's key: a string as it is, or the *head* of a collection, whose elements are records of their own.
+ * What a bucket stores under a user's key: a string as it is, or the *head* of a collection or of a large string, whose elements or
+ * pieces are records of their own.
  *
  *   head   = mark, type u8 (1 hash, 2 list, 3 set, 4 sorted set, 5 stream), id 10 bytes, count varint, details
+ *   pieces = mark, 128, id 10 bytes, length varint, bytes of each piece varint
  *   string = its bytes; one that begins with the mark has a zero byte behind the mark
  *
  * Invariant: nothing else tells heads from strings. Buckets without collections (eventual ones) store strings as they are.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
-import type { CollectionId } from './element-keys.js';
+import { invariant } from '../../base/errors.js';
+import { type CollectionId, ID_BYTES } from './element-keys.js';
 import { WRONG_TYPE } from './refusal.js';
 
 /** Random bytes, which no value of an earlier version begins with. */
 const MARK = Buffer.from('46b5023eae61e2f6227003dff469cec5', 'hex');
 const STRING = 0;
 const ESCAPE = Buffer.concat([MARK, Buffer.from([STRING])]);
-const ID_BYTES = 10;
+const PIECES = 128;
 
 /** As `TYPE` names them. Their positions are stored. */
 const TYPES = ['string', 'hash', 'list', 'set', 'zset', 'stream'] as const;
@@ -32,13 +35,24 @@ export interface CollectionHead {
   readonly details: Buffer;
 }
 
+export interface PiecesHead {
+  /** Names the pieces. */
+  readonly id: CollectionId;
+  /** Of the whole string, in bytes. */
+  readonly length: number;
+  readonly pieceBytes: number;
+}
+
+/** Heads that a command has got in place of a value. They are told from a client's bytes by their identity. */
+const STAND_INS = new WeakSet<Buffer>();
+
 /** False: the value is a string, and stored as it is. */
 export function isMarked(stored: Buffer): boolean {
   return stored[0] === MARK[0] && stored.length > MARK.length && MARK.compare(stored, 0, MARK.length) === 0;
 }
 
 export function typeOfStored(stored: Buffer): ValueType {
-  const type = isMarked(stored) ? TYPES[stored[MARK.length]!] : 'string';
+  const type = isMarked(stored) && stored[MARK.length] !== PIECES ? TYPES[stored[MARK.length]!] : 'string';
   if (type === undefined) throw new DecodeError('a key has a value of an unknown type');
   return type;
 }
@@ -66,15 +80,42 @@ export function storedHead({ type, id, count, details }: CollectionHead): Buffer
   return writer.take();
 }
 
-export function storedString(value: Buffer): Buffer {
-  const isAmbiguous = value[0] === MARK[0] && value.subarray(0, MARK.length).equals(MARK);
-  return isAmbiguous ? Buffer.concat([ESCAPE, value.subarray(MARK.length)]) : value;
+/** Undefined: the value is not a string in pieces. */
+export function piecesIn(stored: Buffer): PiecesHead | undefined {
+  if (!isMarked(stored) || stored[MARK.length] !== PIECES) return undefined;
+  const reader = new ByteReader(stored, MARK.length + 1);
+  const head = { id: reader.raw(ID_BYTES), length: reader.varint(), pieceBytes: reader.varint() };
+  if (head.pieceBytes === 0) throw new DecodeError('pieces have no size');
+  return head;
 }
 
-/** Throws `Refusal` when the value is a collection. */
+export function storedPieces({ id, length, pieceBytes }: PiecesHead): Buffer {
+  const writer = new ByteWriter(40);
+  writer.raw(MARK);
+  writer.u8(PIECES);
+  writer.raw(id);
+  writer.varint(length);
+  writer.varint(pieceBytes);
+  return writer.take();
+}
+
+/** Returns a value that `storedString` turns into this head. */
+export function standIn(head: PiecesHead): Buffer {
+  const stored = storedPieces(head);
+  STAND_INS.add(stored);
+  return stored;
+}
+
+export function storedString(value: Buffer): Buffer {
+  const isAmbiguous = value[0] === MARK[0] && value.subarray(0, MARK.length).equals(MARK);
+  return isAmbiguous && !STAND_INS.has(value) ? Buffer.concat([ESCAPE, value.subarray(MARK.length)]) : value;
+}
+
+/** Throws `Refusal` when the value is a collection. For a string that may be in pieces see `stringUnder`. */
 export function stringIn(stored: Buffer): Buffer {
   if (!isMarked(stored)) return stored;
   if (typeOfStored(stored) !== 'string') throw WRONG_TYPE;
+  invariant(stored[MARK.length] === STRING, 'the head of pieces is read as a string');
   return Buffer.concat([MARK, stored.subarray(ESCAPE.length)]);
 }
 

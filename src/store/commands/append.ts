@@ -2,6 +2,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { STRING_TOO_LARGE } from '../arguments.js';
 import type { CommandDefinition } from '../command.js';
+import { findString, writeInto } from '../pieces/pieced-string.js';
 import { ONE_KEY } from '../shapes.js';
 
 export const append: CommandDefinition = {
@@ -21,14 +22,12 @@ export const append: CommandDefinition = {
     const { keyspace } = context;
     const key = args[0]!;
     const tail = args[1]!;
-    const old = keyspace.get(key);
+    const old = findString(keyspace, key);
     if (old === undefined) {
       keyspace.put(key, tail, keyspace.defaultExpiryMs());
       return tail.length;
     }
     if (old.value.length + tail.length > LIMITS.maxValueBytes) return STRING_TOO_LARGE;
-    const value = Buffer.concat([old.value, tail]);
-    keyspace.put(key, value, old.expiresAtMs);
-    return value.length;
+    return writeInto(keyspace, key, old, old.value.length, tail);
   },
 };

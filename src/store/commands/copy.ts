@@ -6,8 +6,9 @@
  */
 import { type Integer, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import { copyElements } from '../collections/copying.js';
-import { headIn } from '../collections/stored-value.js';
+import { headIn, piecesIn } from '../collections/stored-value.js';
 import type { CommandDefinition } from '../command.js';
+import { PiecedString, stringUnder } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
 import { TWO_KEYS } from '../shapes.js';
 
@@ -64,7 +65,16 @@ export const copy: CommandDefinition = {
     if (record === undefined) return 0;
     if (!replace && keyspace.find(args[1]!) !== undefined) return 0;
     const head = headIn(record.value);
-    const copied = head === undefined ? record.value : copyElements(keyspace, head, args[1]!);
+    const pieces = piecesIn(record.value);
+    let copied: Buffer | ErrorReply = record.value;
+    if (head !== undefined) copied = copyElements(keyspace, head, args[1]!);
+    else if (pieces !== undefined)
+      copied = PiecedString.cut(
+        keyspace,
+        args[1]!,
+        stringUnder(keyspace, args[0]!, record),
+        pieces.pieceBytes,
+      );
     if (copied instanceof ErrorReply) return copied;
     keyspace.remove(args[1]!);
     keyspace.putStored(args[1]!, copied, record.expiresAtMs);

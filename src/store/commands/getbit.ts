@@ -2,6 +2,7 @@
 import { EMPTY } from '../arguments.js';
 import { bitAt, parseBitOffset } from '../bits.js';
 import type { CommandDefinition } from '../command.js';
+import { findString } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -25,6 +26,7 @@ export const getbit: CommandDefinition = {
   execute(context, args) {
     const offset = parseBitOffset(args[1]!);
     if (offset instanceof ErrorReply) return offset;
-    return bitAt(context.keyspace.get(args[0]!)?.value ?? EMPTY, offset);
+    const at = Math.floor(offset / 8);
+    return bitAt(findString(context.keyspace, args[0]!)?.value.subarray(at, at + 1) ?? EMPTY, offset % 8);
   },
 };

@@ -14,6 +14,7 @@ export const getset: CommandDefinition = {
   syntax: 'key value',
   complexity: 'O(1)',
   isWrite: true,
+  valueAfterKey: 1,
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
   execute(context, args) {

@@ -6,8 +6,9 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { clampToSafe, EMPTY, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
-import { stringIn, typeOfStored } from '../collections/stored-value.js';
+import { typeOfStored } from '../collections/stored-value.js';
 import type { CommandDefinition } from '../command.js';
+import { stringUnder } from '../pieces/pieced-string.js';
 import { ErrorReply, MapReply, type Reply } from '../reply.js';
 import { TWO_KEYS } from '../shapes.js';
 
@@ -136,8 +137,8 @@ export const lcs: CommandDefinition = {
     const records = [args[0]!, args[1]!].map((key) => keyspace.find(key));
     if (records.some((record) => record !== undefined && typeOfStored(record.value) !== 'string'))
       return NO_STRINGS;
-    const [left, right] = records.map((record) =>
-      record === undefined ? EMPTY : stringIn(record.value),
+    const [left, right] = records.map((record, at) =>
+      record === undefined ? EMPTY : stringUnder(keyspace, args[at]!, record),
     ) as [Buffer, Buffer];
     if ((left.length + 1) * (right.length + 1) > LIMITS.maxComparedPairs) return TOO_LONG;
     const comparison = new Comparison(left, right);

@@ -1,6 +1,8 @@
 /** MGET key [key ...] */
-import { stringIn, typeOfStored } from '../collections/stored-value.js';
+
+import { typeOfStored } from '../collections/stored-value.js';
 import type { CommandDefinition } from '../command.js';
+import { stringUnder } from '../pieces/pieced-string.js';
 import type { Reply } from '../reply.js';
 import { ALL_KEYS, mergeConcatenation } from '../shapes.js';
 
@@ -24,7 +26,7 @@ export const mget: CommandDefinition = {
       const record = context.keyspace.find(key);
       // As in Redis, a collection has no value here.
       const isString = record !== undefined && typeOfStored(record.value) === 'string';
-      values.push(isString ? stringIn(record.value) : null);
+      values.push(isString ? stringUnder(context.keyspace, key, record) : null);
     }
     return values;
   },

@@ -16,6 +16,7 @@ export const mset: CommandDefinition = {
   syntax: '(key value)...',
   complexity: 'O(N) for N keys',
   isWrite: true,
+  valueAfterKey: 1,
   inEventualBuckets: 'write',
   split: { wordsPerPart: 2, merge: mergeOk },
   validate(args) {

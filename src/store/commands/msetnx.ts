@@ -15,6 +15,7 @@ export const msetnx: CommandDefinition = {
   syntax: '(key value)...',
   complexity: 'O(N) for N keys',
   isWrite: true,
+  valueAfterKey: 1,
   inEventualBuckets: 'read-modify-write',
   validate(args) {
     return args.length % 2 === 0 ? undefined : wrongArgumentCount('msetnx');

@@ -7,7 +7,7 @@
 import { isWord, parseInteger, quotedWord, wrongArgumentCount } from '../arguments.js';
 import { encodingOfCollection } from '../collections/description.js';
 import { type EncodingLimits, limitsIn, limitsWord } from '../collections/encoding-limits.js';
-import { headIn, stringIn } from '../collections/stored-value.js';
+import { headIn, piecesIn, stringIn } from '../collections/stored-value.js';
 import type { CommandDefinition, KeySpace } from '../command.js';
 import { ErrorReply, type Reply, SimpleString } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -54,6 +54,7 @@ function checkSubcommand(args: readonly Buffer[]): ErrorReply | undefined {
 function encodingOf(keyspace: KeySpace, key: Buffer, stored: Buffer, limits: EncodingLimits): string {
   const head = headIn(stored);
   if (head !== undefined) return encodingOfCollection(keyspace, key, head, limits);
+  if (piecesIn(stored) !== undefined) return 'raw';
   const value = stringIn(stored);
   if (parseInteger(value) !== undefined) return 'int';
   return value.length <= MAX_EMBEDDED_BYTES ? 'embstr' : 'raw';

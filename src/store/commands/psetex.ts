@@ -16,6 +16,7 @@ export const psetex: CommandDefinition = {
   syntax: 'key milliseconds value',
   complexity: 'O(1)',
   isWrite: true,
+  valueAfterKey: 2,
   inEventualBuckets: 'write',
   validate(args) {
     return checkExpiry(args[1]!, PX, true, 'psetex');

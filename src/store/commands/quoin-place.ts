@@ -4,14 +4,15 @@
  * Puts a record of a backup in place as it was stored, or removes it when there is no value. `element` is empty for the record of the key
  * itself. Otherwise it is the key of an element without its slot (`collections/element-keys.ts`), and `key` any key of that slot.
  *
- * A restore sends the records of a collection in any order, so neither the head nor its elements look at each other here.
+ * A restore sends the records of a collection in any order, so neither the head nor its elements look at each other here. Strings in
+ * pieces are restored by SET, so their records are refused.
  */
 import { DecodeError } from '../../base/bytes.js';
 import { SPREAD, slotPrefix } from '../../base/key-places.js';
 import { NOT_AN_INTEGER, parseCount, SYNTAX_ERROR } from '../arguments.js';
-import { NAME_AT } from '../collections/element-keys.js';
+import { concernsPieces, NAME_AT } from '../collections/element-keys.js';
 import { NO_COLLECTIONS } from '../collections/refusal.js';
-import { headIn } from '../collections/stored-value.js';
+import { headIn, piecesIn } from '../collections/stored-value.js';
 import type { CommandDefinition, KeySpace } from '../command.js';
 import { expiryOnOtherClock, PXAT } from '../expiry.js';
 import { ErrorReply, OK } from '../reply.js';
@@ -24,6 +25,7 @@ function check([, element, value, expiry]: readonly Buffer[]): ErrorReply | unde
   if ((value === undefined) !== (expiry === undefined)) return SYNTAX_ERROR;
   if (element!.length > 0) {
     if (element!.length < NAME_AT - slotPrefix(0).length) return MALFORMED;
+    if (concernsPieces(Buffer.concat([slotPrefix(0), element!]))) return MALFORMED;
   } else if (value !== undefined && !isReadable(value)) return MALFORMED;
   return value !== undefined && parseCount(expiry) === undefined ? NOT_AN_INTEGER : undefined;
 }
@@ -31,7 +33,7 @@ function check([, element, value, expiry]: readonly Buffer[]): ErrorReply | unde
 function isReadable(stored: Buffer): boolean {
   try {
     headIn(stored);
-    return true;
+    return piecesIn(stored) === undefined;
   } catch (error) {
     if (error instanceof DecodeError) return false;
     throw error;
@@ -70,8 +72,12 @@ export const quoinPlace: CommandDefinition = {
     const error = check(args);
     if (error !== undefined) return error;
     const [key, element, value, expiry] = args;
-    if (element!.length > 0) placeElement(keyspace, args);
-    else if (value !== undefined) keyspace.putStored(key!, value, parseCount(expiry)!);
+    if (element!.length > 0) {
+      placeElement(keyspace, args);
+      return OK;
+    }
+    if (piecesIn(keyspace.find(key!)?.value ?? NOTHING) !== undefined) keyspace.remove(key!);
+    if (value !== undefined) keyspace.putStored(key!, value, parseCount(expiry)!);
     else {
       // Without the head of a collection, its elements stay: another key may have them by now.
       keyspace.putStored(key!, NOTHING, 0);

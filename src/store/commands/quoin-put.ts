@@ -27,6 +27,7 @@ export const quoinPut: CommandDefinition = {
   category: 'string',
   summary: 'Sets the value of a key on a condition and returns its version.',
   isWrite: true,
+  valueAfterKey: 1,
   inEventualBuckets: 'write',
   internal: true,
   validate(args) {

@@ -2,9 +2,9 @@
 import { isInRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { TOKEN_END } from '../../base/slots.js';
-import { shownValue } from '../collections/stored-value.js';
 import type { CommandDefinition, KeySpace } from '../command.js';
 import { parseCursor, walk } from '../cursor.js';
+import { shownUnder } from '../pieces/pieced-string.js';
 import { RangePage } from '../range-page.js';
 import {
   type RangeAnswer,
@@ -60,7 +60,7 @@ function readValues(keyspace: KeySpace, { page }: FoundKeys): Pick<RangeAnswer, 
     const record = keyspace.find(key);
     if (record === undefined) continue;
     const { version } = record;
-    const value = shownValue(record.value);
+    const value = shownUnder(keyspace, key, record);
     const sizeBytes = key.length + value.length;
     totalBytes += sizeBytes;
     if (totalBytes > LIMITS.maxKeyPageBytes && entries.length > 0) return { next: key, entries };

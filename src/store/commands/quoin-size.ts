@@ -1,6 +1,6 @@
 /** quoin.size key -> the length of the value in bytes, of a collection about, or null when there is none (MEMORY USAGE) */
 import { sizeOfCollection } from '../collections/description.js';
-import { headIn } from '../collections/stored-value.js';
+import { headIn, piecesIn } from '../collections/stored-value.js';
 import type { CommandDefinition } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -21,6 +21,7 @@ export const quoinSize: CommandDefinition = {
     const record = keyspace.find(args[0]!);
     if (record === undefined) return null;
     const head = headIn(record.value);
-    return head === undefined ? record.value.length : sizeOfCollection(keyspace, args[0]!, head);
+    if (head !== undefined) return sizeOfCollection(keyspace, args[0]!, head);
+    return (piecesIn(record.value) ?? record.value).length;
   },
 };

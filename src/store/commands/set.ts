@@ -1,6 +1,5 @@
 /** SET key value [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
 import { isWord, SYNTAX_ERROR } from '../arguments.js';
-import { stringIn } from '../collections/stored-value.js';
 import type { CommandDefinition } from '../command.js';
 import {
   checkExpiry,
@@ -10,6 +9,7 @@ import {
   optionsOnOtherClock,
   putUnlessExpired,
 } from '../expiry.js';
+import { stringUnder } from '../pieces/pieced-string.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -62,6 +62,7 @@ export const set: CommandDefinition = {
     'key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]',
   complexity: 'O(1)',
   isWrite: true,
+  valueAfterKey: 1,
   keyAccess: (args) => [args.slice(2).some((word) => isWord(word, 'GET')) ? 'both' : 'write'],
   inEventualBuckets: 'write',
   validate(args) {
@@ -94,7 +95,7 @@ export const set: CommandDefinition = {
     }
     const needsOld = options.returnOld || options.onlyAbsent || options.onlyPresent || options.keepExpiry;
     const old = needsOld ? keyspace.find(key) : undefined;
-    const oldValue = old !== undefined && options.returnOld ? stringIn(old.value) : null;
+    const oldValue = old !== undefined && options.returnOld ? stringUnder(keyspace, key, old) : null;
     const refused = old === undefined ? options.onlyPresent : options.onlyAbsent;
     if (!refused) {
       if (options.keepExpiry && old !== undefined) expiresAtMs = old.expiresAtMs;

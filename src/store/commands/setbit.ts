@@ -1,7 +1,8 @@
 /** SETBIT key offset value */
 import { parseInteger } from '../arguments.js';
-import { bitAt, extended, parseBitOffset } from '../bits.js';
+import { parseBitOffset } from '../bits.js';
 import type { CommandDefinition } from '../command.js';
+import { findString, writeInto } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -37,13 +38,11 @@ export const setbit: CommandDefinition = {
     if (words instanceof ErrorReply) return words;
     const { keyspace } = context;
     const { offset, bit } = words;
-    const old = keyspace.get(args[0]!);
+    const old = findString(keyspace, args[0]!);
     const at = Math.floor(offset / 8);
-    const value = extended(old?.value, at + 1);
-    const former = bitAt(value, offset);
+    const byte = old?.value.subarray(at, at + 1)[0] ?? 0;
     const mask = 1 << (7 - (offset % 8));
-    value[at] = bit === 1 ? value[at]! | mask : value[at]! & ~mask;
-    keyspace.put(args[0]!, value, old === undefined ? keyspace.defaultExpiryMs() : old.expiresAtMs);
-    return former;
+    writeInto(keyspace, args[0]!, old, at, Buffer.from([bit === 1 ? byte | mask : byte & ~mask]));
+    return (byte & mask) === 0 ? 0 : 1;
   },
 };

@@ -16,6 +16,7 @@ export const setex: CommandDefinition = {
   syntax: 'key seconds value',
   complexity: 'O(1)',
   isWrite: true,
+  valueAfterKey: 2,
   inEventualBuckets: 'write',
   validate(args) {
     return checkExpiry(args[1]!, EX, true, 'setex');

@@ -14,6 +14,7 @@ export const setnx: CommandDefinition = {
   syntax: 'key value',
   complexity: 'O(1)',
   isWrite: true,
+  valueAfterKey: 1,
   inEventualBuckets: 'read-modify-write',
   execute(context, args) {
     const { keyspace } = context;

@@ -1,7 +1,8 @@
 /** SETRANGE key offset value */
 import { LIMITS } from '../../base/limits.js';
-import { EMPTY, NOT_AN_INTEGER, parseInteger, STRING_TOO_LARGE } from '../arguments.js';
+import { NOT_AN_INTEGER, parseInteger, STRING_TOO_LARGE } from '../arguments.js';
 import type { CommandDefinition } from '../command.js';
+import { findString, writeInto } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -32,16 +33,10 @@ export const setrange: CommandDefinition = {
     const part = args[2]!;
     if (offset === undefined) return NOT_AN_INTEGER;
     if (offset < 0) return OFFSET_OUT_OF_RANGE;
-    const old = keyspace.get(key);
-    const present = old === undefined ? EMPTY : old.value;
-    if (part.length === 0) return present.length;
+    const old = findString(keyspace, key);
+    if (part.length === 0) return old?.value.length ?? 0;
     const start = Number(offset);
-    const end = start + part.length;
-    if (end > LIMITS.maxValueBytes) return STRING_TOO_LARGE;
-    const value = Buffer.alloc(Math.max(end, present.length));
-    present.copy(value);
-    part.copy(value, start);
-    keyspace.put(key, value, old === undefined ? keyspace.defaultExpiryMs() : old.expiresAtMs);
-    return value.length;
+    if (start + part.length > LIMITS.maxValueBytes) return STRING_TOO_LARGE;
+    return writeInto(keyspace, key, old, start, part);
   },
 };

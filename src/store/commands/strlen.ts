@@ -1,5 +1,6 @@
 /** STRLEN key */
 import type { CommandDefinition } from '../command.js';
+import { findString } from '../pieces/pieced-string.js';
 import { ONE_KEY } from '../shapes.js';
 
 export const strlen: CommandDefinition = {
@@ -17,6 +18,6 @@ export const strlen: CommandDefinition = {
   keyAccess: ['none'],
   inEventualBuckets: 'read',
   execute(context, args) {
-    return context.keyspace.get(args[0]!)?.value.length ?? 0;
+    return findString(context.keyspace, args[0]!)?.value.length ?? 0;
   },
 };

@@ -11,9 +11,10 @@ import { List } from '../collections/list.js';
 import { MemberSet } from '../collections/member-set.js';
 import { parseScore } from '../collections/scores.js';
 import { type ScoredMember, SortedSet } from '../collections/sorted-set.js';
-import { headIn, stringIn } from '../collections/stored-value.js';
+import { headIn } from '../collections/stored-value.js';
 import { Stream } from '../collections/stream.js';
 import type { KeySpace } from '../command.js';
+import { stringUnder } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
 import { crc64 } from './crc64.js';
 import { DumpReader, intsetIn, listpackIn } from './dump-reader.js';
@@ -58,7 +59,7 @@ export function dumpOf(keyspace: KeySpace, key: Buffer): Buffer | undefined {
   const type = headIn(record.value)?.type;
   if (type === undefined) {
     writer.u8(FORM.string);
-    writeStrings(writer, [stringIn(record.value)]);
+    writeStrings(writer, [stringUnder(keyspace, key, record)]);
   } else if (type === 'hash') {
     const entries = [...(Hash.find(keyspace, key)?.entries() ?? [])];
     writer.u8(FORM.hash);

@@ -101,6 +101,11 @@ export class ChangeFeed {
     return this.#term >= 0;
   }
 
+  /** Returns whether the changes of this bucket are noted. */
+  keeps(bucketId: number): boolean {
+    return this.#histories.has(bucketId) || this.#stored.has(bucketId);
+  }
+
   /** Copies the key and the value of a change, whose bytes may be used again. */
   note(bucketId: number, change: Change): void {
     const history = this.#histories.get(bucketId);

@@ -4,8 +4,8 @@
  */
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../base/slots.js';
 import { RecordDamaged } from '../../engine/damage.js';
-import { shownValue } from '../collections/stored-value.js';
 import type { BucketKeySpace } from '../key-space.js';
+import { shownUnder } from '../pieces/pieced-string.js';
 import { type Change, sizeOfChange } from './change-history.js';
 
 export interface PresentRecords {
@@ -74,7 +74,7 @@ function readSome(
       const present = keyspace.find(key);
       if (present === undefined) continue;
       const { version, expiresAtMs } = present;
-      const value = Buffer.from(shownValue(present.value));
+      const value = Buffer.from(shownUnder(keyspace, key, present));
       const record: Change = { type: 'put', token, key, value, version, expiresAtMs, commandId: 0 };
       records.push(record);
       leftBytes -= sizeOfChange(record);

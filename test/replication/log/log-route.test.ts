@@ -50,13 +50,10 @@ class Fixture {
   }
 
   routeTo(group: number): LogRoute {
-    const lane = (slot: number) => {
-      const route = this.moved.get(slot);
-      return route && { lane: () => route };
-    };
+    const routeOfSlot = (slot: number) => this.moved.get(slot);
     const { hub: peers, buckets } = this;
     const { clock } = this.env;
-    return new LogRoute(group, routeGroups({ peers, clock, buckets }, { routeOfSlot: lane }));
+    return new LogRoute(group, routeGroups({ peers, clock, buckets }, { routeOfSlot }));
   }
 
   submit(

@@ -53,7 +53,7 @@ class Fixture {
       this.#batches.add(Object.assign(request, { definition: quoinEval, args }), quoinEval, args);
       if (this.#batches.isFull) this.#batches.propose(0);
     }
-    this.#batches.propose(0, true);
+    this.#batches.propose(0);
     return this.#entries.slice(first).map((entry) => {
       const batch = this.#batches.of(entry)!;
       this.#batches.applied(batch, batch.requests.length * eachMs);

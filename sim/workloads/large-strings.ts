@@ -1,0 +1,78 @@
+/**
+ * Strings that are long enough to be stored in pieces. Each consists of blocks, which SET and APPEND write once. A read must find only
+ * whole blocks, none of them twice, and none of a write that has failed.
+ */
+import { SimulationViolation } from '../checkers/violation.js';
+import { type Answer, type SimulatedClient, textOf } from '../client.js';
+import type { FinalRead, Workload } from './workload.js';
+
+export const LARGE_KEYS = ['large-0', 'large-1', 'large-2'];
+
+/** Blocks have different lengths, so that they begin anywhere in a piece. */
+function blockOf(number: number): string {
+  return `${`${number},`.repeat(60 + (number % 41))};`;
+}
+
+export class LargeStringWorkload implements Workload {
+  readonly name = 'large strings';
+  operations = 0;
+  readonly #failed = new Set<number>();
+  readonly #seen = new Set<number>();
+  /** Keys with an acknowledged write. Nothing removes them. */
+  readonly #written = new Set<string>();
+
+  operate(client: SimulatedClient, done: () => void): void {
+    const number = ++this.operations;
+    const key = client.random.pick(LARGE_KEYS);
+    if (client.random.chance(0.4)) {
+      this.#read(client, key, () => done());
+      return;
+    }
+    client.write(client.random.chance(0.5) ? 'set' : 'append', [key, blockOf(number)], (answer) => {
+      this.#requireWhole(key, answer);
+      if (answer.kind === 'failed') this.#failed.add(number);
+      if (answer.kind === 'reply') this.#written.add(key);
+      done();
+    });
+  }
+
+  #read(client: SimulatedClient, key: string, done: (answered: boolean) => void): void {
+    const isWritten = this.#written.has(key);
+    client.read('get', [key], (answer) => {
+      this.#requireWhole(key, answer);
+      if (answer.kind === 'reply') this.#judge(key, textOf(answer.reply) ?? '', isWritten);
+      done(answer.kind === 'reply');
+    });
+  }
+
+  #requireWhole(key: string, answer: Answer): void {
+    if (answer.kind === 'failed' && answer.reply?.code === 'VALUE_DAMAGED')
+      throw new SimulationViolation(this.name, `${key}: ${answer.reply.text}`);
+  }
+
+  #judge(key: string, value: string, isWritten: boolean): void {
+    const numbers = value
+      .split(';')
+      .slice(0, -1)
+      .map((block) => Number.parseInt(block, 10));
+    if (numbers.map(blockOf).join('') !== value || (isWritten && value === ''))
+      throw new SimulationViolation(this.name, `${key} has a value that was not written`);
+    if (new Set(numbers).size < numbers.length)
+      throw new SimulationViolation(this.name, `${key} has a block twice: ${numbers.join(' ')}`);
+    for (const number of numbers) this.#seen.add(number);
+  }
+
+  finalReads(): readonly FinalRead[] {
+    return LARGE_KEYS.map(
+      (key): FinalRead =>
+        (client, done) =>
+          this.#read(client, key, done),
+    );
+  }
+
+  check(): void {
+    for (const number of this.#failed)
+      if (this.#seen.has(number))
+        throw new SimulationViolation(this.name, `block ${number} was read, although its write has failed`);
+  }
+}

@@ -1,0 +1,91 @@
+/** The commands by which a large write comes into the log (`server/large-requests/pieced-write.ts`), in this order. */
+import { DecodeError } from '../../../base/bytes.js';
+import { NOT_AN_INTEGER, parseCount } from '../../arguments.js';
+import type { CommandDefinition, KeySpace } from '../../command.js';
+import { decodePiecedCall, encodePiecedCall, headInArgument } from '../../pieces/pieced-call.js';
+import { PiecedString } from '../../pieces/pieced-string.js';
+import { ErrorReply, OK } from '../../reply.js';
+import { ONE_KEY } from '../../shapes.js';
+
+const NO_HEAD = ErrorReply.of('WRONG_ARGUMENTS', 'malformed head of pieces');
+const NO_GROUP = ErrorReply.of('NOT_SUPPORTED', 'pieces need the state machine of a group');
+
+const OF_PIECES = {
+  ...ONE_KEY,
+  flags: ['write', 'denyoom'],
+  category: 'string',
+  isWrite: true,
+  inEventualBuckets: 'control',
+  internal: true,
+  peeks: true,
+} as const;
+
+/** Undefined: the argument is not a head. */
+function stringOf(keyspace: KeySpace, key: Buffer, head: Buffer): PiecedString | undefined {
+  try {
+    return PiecedString.of(keyspace, key, headInArgument(head));
+  } catch (error) {
+    if (error instanceof DecodeError) return undefined;
+    throw error;
+  }
+}
+
+/** quoin.reserve key bytes -> OK. It changes nothing: the leader makes room for all pieces before the first one, or refuses. */
+export const quoinReserve: CommandDefinition = {
+  ...OF_PIECES,
+  name: 'quoin.reserve',
+  id: 150,
+  arity: 3,
+  summary: 'Asks for room for the pieces of a write.',
+  announcedBytes: (args) => parseCount(args[1]) ?? 0,
+  execute: () => OK,
+};
+
+/** quoin.piece key head offset keptMs bytes -> OK. The key only names the slot. */
+export const quoinPiece: CommandDefinition = {
+  ...OF_PIECES,
+  name: 'quoin.piece',
+  id: 151,
+  arity: 6,
+  summary: 'Stores a piece of a string that no key has yet.',
+  execute({ keyspace, nowMs }, [key, head, offsetText, keptText, bytes]) {
+    const string = stringOf(keyspace, key!, head!);
+    if (string === undefined) return NO_HEAD;
+    const [offset, keptMs] = [parseCount(offsetText), parseCount(keptText)];
+    if (offset === undefined || offset >= string.length || keptMs === undefined) return NOT_AN_INTEGER;
+    string.receive(offset, bytes!, nowMs + keptMs);
+    return OK;
+  },
+};
+
+/** quoin.with-pieces key call argument... -> the reply of the command in the call (`pieces/pieced-call.ts`), or WRITE_INTERRUPTED */
+export const quoinWithPieces: CommandDefinition = {
+  ...OF_PIECES,
+  name: 'quoin.with-pieces',
+  id: 152,
+  arity: -4,
+  summary: 'Carries out a command whose large arguments have come in pieces.',
+  onOtherClock([key, header, ...args], aheadMs) {
+    const call = decodePiecedCall(header!);
+    const translated = encodePiecedCall({ ...call, aheadMs: call.aheadMs + aheadMs });
+    return { definition: quoinWithPieces, args: [key!, translated, ...args] };
+  },
+  execute: ({ control, bucketId = 0 }, args) =>
+    control === undefined ? NO_GROUP : control.executeWithPieces(bucketId, args),
+};
+
+/** quoin.drop-pieces key head... -> OK. Pieces that a key has got stay. */
+export const quoinDropPieces: CommandDefinition = {
+  ...OF_PIECES,
+  name: 'quoin.drop-pieces',
+  id: 153,
+  arity: -3,
+  flags: ['write'],
+  summary: 'Removes the pieces of a write that was given up.',
+  execute({ keyspace }, [key, ...heads]) {
+    for (const head of heads) stringOf(keyspace, key!, head)?.discard();
+    return OK;
+  },
+};
+
+export const PIECE_COMMANDS = [quoinReserve, quoinPiece, quoinWithPieces, quoinDropPieces];

@@ -1,0 +1,79 @@
+/**
+ * A command whose large arguments have come into the log before it, as the arguments of `quoin.with-pieces`:
+ *
+ *   first    the command's first key, so that it is routed like the command
+ *   second   command id varint | time ahead f64 | longest whole value varint | piece bytes varint | packed u8 | key number varint *
+ *   further  the command's arguments. When they are packed: the head of one string, which has them as count varint | bytes *
+ *
+ * Each key number names a key of the command whose value is replaced by the head of its pieces. The time ahead is how far the log's
+ * clock is ahead of the client's. The two sizes are in the entry because all replicas must cut a string in the same way.
+ */
+import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
+import { type PiecesHead, piecesIn } from '../collections/stored-value.js';
+
+/** How the strings that a command writes are stored. */
+export interface Cutting {
+  /** Longer strings are stored in pieces. */
+  readonly maxWholeBytes: number;
+  readonly pieceBytes: number;
+}
+
+export interface PiecedCall extends Cutting {
+  readonly commandId: number;
+  readonly aheadMs: number;
+  readonly isPacked: boolean;
+  /** The keys whose values are in pieces, by their numbers among the command's keys. */
+  readonly keyNumbers: readonly number[];
+}
+
+export function encodePiecedCall(call: PiecedCall): Buffer {
+  const writer = new ByteWriter(32);
+  writer.varint(call.commandId);
+  writer.f64(call.aheadMs);
+  writer.varint(call.maxWholeBytes);
+  writer.varint(call.pieceBytes);
+  writer.u8(call.isPacked ? 1 : 0);
+  for (const number of call.keyNumbers) writer.varint(number);
+  return writer.take();
+}
+
+/** Throws `DecodeError`. */
+export function decodePiecedCall(bytes: Buffer): PiecedCall {
+  const reader = new ByteReader(bytes);
+  const call = {
+    commandId: reader.varint(),
+    aheadMs: reader.f64(),
+    maxWholeBytes: reader.varint(),
+    pieceBytes: reader.varint(),
+    isPacked: reader.u8() === 1,
+    keyNumbers: [] as number[],
+  };
+  if (call.pieceBytes === 0) throw new DecodeError('pieces have no size');
+  while (reader.remainingBytes > 0) call.keyNumbers.push(reader.varint());
+  return call;
+}
+
+/** Returns the head in an argument. Throws `DecodeError` when the argument is something else. */
+export function headInArgument(argument: Buffer | undefined): PiecesHead {
+  const head = argument && piecesIn(argument);
+  if (head === undefined) throw new DecodeError('an argument is not the head of pieces');
+  return head;
+}
+
+/** Room for a count or a length. */
+const VARINT_BYTES = 5;
+
+export function packArguments(args: readonly Buffer[]): Buffer {
+  const writer = new ByteWriter(args.reduce((sum, { length }) => sum + VARINT_BYTES + length, VARINT_BYTES));
+  writer.varint(args.length);
+  for (const argument of args) writer.bytes(argument);
+  return writer.take();
+}
+
+/** Throws `DecodeError`. */
+export function unpackArguments(packed: Buffer): Buffer[] {
+  const reader = new ByteReader(packed);
+  const args: Buffer[] = [];
+  for (let left = reader.varint(); left > 0; left--) args.push(reader.bytes());
+  return args;
+}

@@ -1,0 +1,93 @@
+/**
+ * Carries out `quoin.with-pieces`. The command inside runs as it always does. A value that it only stores is passed as the head of
+ * its pieces, which are not read. Other arguments are put together first, and large strings that the command writes are cut again.
+ *
+ * Invariant: the command runs only if all its pieces are there. Afterwards each of them belongs to a key or is removed.
+ */
+import { DecodeError } from '../../base/bytes.js';
+import { standIn } from '../collections/stored-value.js';
+import type { CommandDefinition } from '../command.js';
+import { keyIndex } from '../command-keys.js';
+import type { CommandRunner } from '../command-runner.js';
+import type { BucketKeySpace } from '../key-space.js';
+import { NO_TOKEN } from '../keys-ahead.js';
+import { commandById } from '../registry.js';
+import { ErrorReply, type Reply } from '../reply.js';
+import { concernsTimes, translateTimes } from '../times-of-day.js';
+import { decodePiecedCall, headInArgument, type PiecedCall, unpackArguments } from './pieced-call.js';
+import { PiecedString } from './pieced-string.js';
+
+const INTERRUPTED = ErrorReply.of(
+  'WRITE_INTERRUPTED',
+  'the pieces of a large value were removed before the last one had arrived; nothing was written',
+);
+const MALFORMED = ErrorReply.of('WRONG_ARGUMENTS', 'malformed command with pieces');
+
+interface PiecedValue {
+  readonly key: Buffer;
+  readonly head: Buffer;
+  readonly string: PiecedString;
+}
+
+interface JoinedCommand {
+  readonly call: PiecedCall;
+  readonly definition: CommandDefinition;
+  readonly args: readonly Buffer[];
+  /** The string that had the arguments, if they were packed. */
+  readonly packed: PiecedString | undefined;
+  readonly values: readonly PiecedValue[];
+}
+
+/** Returns undefined when pieces are missing. Throws `DecodeError`. */
+function join(keyspace: BucketKeySpace, words: readonly Buffer[]): JoinedCommand | undefined {
+  const call = decodePiecedCall(words[1]!);
+  const definition = commandById(call.commandId);
+  if (definition?.scope !== 'keys') throw new DecodeError(`command ${call.commandId} cannot have pieces`);
+  const packed = call.isPacked ? PiecedString.of(keyspace, words[0]!, headInArgument(words[2])) : undefined;
+  if (packed?.isReceived() === false) return undefined;
+  const args = packed === undefined ? words.slice(2) : unpackArguments(packed.subarray(0, packed.length));
+  const values = call.keyNumbers.map((number) => {
+    const keyAt = keyIndex(definition, number);
+    const valueAt = keyAt + (definition.valueAfterKey ?? args.length);
+    const string = PiecedString.of(keyspace, words[0]!, headInArgument(args[valueAt]));
+    const head = standIn(string);
+    args[valueAt] = head;
+    return { key: args[keyAt]!, head, string };
+  });
+  return values.every(({ string }) => string.isReceived())
+    ? { call, definition, args, packed, values }
+    : undefined;
+}
+
+export function runWithPieces(
+  runner: Pick<CommandRunner, 'run'>,
+  keyspace: BucketKeySpace,
+  words: readonly Buffer[],
+): Reply {
+  let joined: JoinedCommand | undefined;
+  try {
+    joined = join(keyspace, words);
+  } catch (error) {
+    if (error instanceof DecodeError) return MALFORMED;
+    throw error;
+  }
+  if (joined === undefined) return INTERRUPTED;
+  const { call, packed, values } = joined;
+  const translated = concernsTimes(joined.definition, joined.args)
+    ? translateTimes(joined.definition, joined.args, call.aheadMs)
+    : undefined;
+  const { definition, args } = translated ?? joined;
+  let reply: Reply;
+  keyspace.cutting = call;
+  try {
+    reply = runner.run(keyspace.bucket.id, definition, args, NO_TOKEN, false);
+  } finally {
+    keyspace.cutting = undefined;
+  }
+  packed?.discard();
+  for (const { key, head, string } of values) {
+    if (keyspace.hasWritten(key, head)) string.keep();
+    else string.discard();
+  }
+  return translated?.restore?.(reply) ?? reply;
+}

@@ -1,0 +1,249 @@
+/** Strings in pieces, in the state machine: commands cannot tell them from whole ones, and no piece stays behind. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
+import { SeededRandom } from '../../sim/random.js';
+import { elementsIdOf, placesOf } from '../../src/base/key-places.js';
+import { LIMITS } from '../../src/base/limits.js';
+import { slotOf } from '../../src/base/slots.js';
+import type { Request } from '../../src/replication/request.js';
+import { goesInPieces, PiecedWrite } from '../../src/server/large-requests/pieced-write.js';
+import { expiryArguments } from '../../src/store/batch.js';
+import { piecesIn } from '../../src/store/collections/stored-value.js';
+import type { Reply } from '../../src/store/reply.js';
+import { encodeCall } from '../../src/store/scripts/script-call.js';
+import { hashOf } from '../../src/store/scripts/sources.js';
+import { translateTimes } from '../../src/store/times-of-day.js';
+import { encodeTransaction } from '../../src/store/transaction.js';
+import { effort } from '../support/effort.js';
+import {
+  bucketOf,
+  bytes,
+  command,
+  plain,
+  recordsOf,
+  TestMachine,
+  type Word,
+} from '../support/test-machine.js';
+
+const PIECE_BYTES = 16;
+const KEYS = ['{k}a', '{k}b', '{k}c'];
+const SLOT = slotOf(Buffer.from('k'));
+const LONG = 'abcdefghijklmnopqrstuvwxyz'.repeat(4);
+
+let restoreLimits: () => void;
+beforeAll(() => {
+  restoreLimits = changeLimits({ maxWholeValueBytes: 64, valuePieceBytes: PIECE_BYTES });
+});
+afterAll(() => restoreLimits());
+
+/** A machine whose large writes go in pieces, as a router sends them. */
+class PiecedMachine extends TestMachine {
+  readonly random = new SeededRandom('pieces');
+  /** Called before each request of a write in pieces; returns the request to carry out, or none to end the write there. */
+  before: (request: Request) => Request | undefined = (request) => request;
+
+  override run(name: string, ...words: Word[]): Reply {
+    let answer: Reply = null;
+    const request: Request = {
+      definition: command(name),
+      bucket: bucketOf(0),
+      args: words.map(bytes),
+      completion: { complete: (reply) => (answer = reply) },
+      consistency: 'linearizable',
+      ordered: false,
+      session: undefined,
+    };
+    if (!goesInPieces(request)) return super.run(name, ...words);
+    const write = new PiecedWrite(request, this.random);
+    for (let next = write.next(); next !== undefined; next = write.next()) {
+      const sent = this.before(next);
+      if (sent === undefined) return null;
+      next.completion.complete(this.write(sent.definition, sent.args));
+    }
+    const last = write.cleanUp();
+    if (last !== undefined) this.write(last.definition, last.args);
+    return answer;
+  }
+
+  get pieceCount(): number {
+    return recordsOf(this.machine, SLOT).filter(({ bucketId }) => bucketId !== 0).length;
+  }
+
+  /** The pieces that the heads name. */
+  get namedCount(): number {
+    const heads = recordsOf(this.machine, SLOT).filter(({ bucketId }) => bucketId === 0);
+    return heads.reduce((sum, { value }) => sum + Math.ceil((piecesIn(value)?.length ?? 0) / PIECE_BYTES), 0);
+  }
+
+  /** Removes expired elements, as a leader does. */
+  expire(): void {
+    const id = elementsIdOf(0);
+    const found: { key: Buffer; version: number }[] = [];
+    this.machine.findExpired(0, 10_000, this.nowMs, (bucketId, key, version) => {
+      if (bucketId === id) found.push({ key, version });
+    });
+    if (found.length === 0) return;
+    this.builder.addControl(id, command('quoin.expire'), expiryArguments(found, placesOf({ id })));
+    this.apply(this.builder.take(this.nowMs));
+  }
+}
+
+function transaction(...commands: Word[][]): Word[] {
+  const queued = commands.map(([name, ...words]) => ({
+    bucketId: 0,
+    definition: command(String(name)),
+    args: words.map(bytes),
+  }));
+  return ['quoin.exec', ...encodeTransaction(bytes('{k}'), [], queued)];
+}
+
+function script(text: string, key: string, ...words: Word[]): Word[] {
+  const source = bytes(text);
+  const call = {
+    hash: hashOf(source),
+    source,
+    keys: [bytes(key)],
+    args: words.map(bytes),
+    rights: bytes(''),
+  };
+  return ['quoin.eval', ...encodeCall({ ...call, routingKey: bytes(key) })];
+}
+
+function randomCommand(random: SeededRandom): Word[] {
+  const [key, other] = [random.pick(KEYS), random.pick(KEYS)];
+  const value = (): string => random.hex(random.pick([1, 8, 32, 33, 40, 48, 75]));
+  const place = (): number => random.integer(200);
+  const makers: (() => Word[])[] = [
+    () => ['SET', key, value()],
+    () => ['SET', key, value(), random.pick(['NX', 'XX', 'KEEPTTL']), ...random.pick([[], ['GET']])],
+    () => ['SET', key, value(), random.pick(['PX', 'PXAT']), 50],
+    () => [random.pick(['SETEX', 'PSETEX']), key, 70, value()],
+    () => [random.pick(['SETNX', 'GETSET', 'APPEND', 'APPEND']), key, value()],
+    () => [random.pick(['MSET', 'MSETNX']), key, value(), other, value()],
+    () => ['SETRANGE', key, place(), value()],
+    () => ['SETBIT', key, place() * 9, random.integer(2)],
+    () => ['BITFIELD', key, 'INCRBY', 'u16', place() * 5, 7],
+    () => ['BITOP', 'XOR', random.pick(KEYS), key, other],
+    () => [random.pick(['RENAME', 'RENAMENX']), key, other],
+    () => ['COPY', key, other, ...random.pick([[], ['REPLACE']])],
+    () => [random.pick(['DEL', 'GETDEL', 'PERSIST', 'INCR']), key],
+    () => ['GETEX', key, 'PX', 90],
+    () => [random.pick(['GET', 'STRLEN', 'DUMP', 'TYPE', 'BITCOUNT', 'PTTL', 'quoin.size']), key],
+    () => ['GETRANGE', key, place() - 100, place() - 50],
+    () => ['GETBIT', key, place() * 9],
+    () => ['MGET', key, other, key],
+    () => ['LCS', key, other],
+    () => ['OBJECT', 'ENCODING', key],
+    () => transaction(['SET', key, value()], ['GET', key], ['SETRANGE', key, 3, 'xy'], ['GET', key]),
+    () => transaction(['APPEND', key, value()], ['RENAME', key, other], ['GET', other]),
+    () => script("redis.call('APPEND', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])", key, value()),
+  ];
+  return random.pick(makers)();
+}
+
+test('commands answer the same whether strings are whole or in pieces, and leave no piece behind', () => {
+  const random = new SeededRandom('same');
+  const [whole, pieced] = [new TestMachine(), new PiecedMachine()];
+  let mostPieces = 0;
+  for (let step = 0; step < effort(800); step++) {
+    const [name, ...words] = randomCommand(random);
+    const what = `step ${step}: ${String(name)} ${words.join(' ')}`;
+    whole.nowMs = pieced.nowMs += 5;
+    expect(plain(pieced.run(String(name), ...words)), what).toEqual(plain(whole.run(String(name), ...words)));
+    const { pieceCount } = pieced;
+    expect(pieceCount, what).toBe(pieced.namedCount);
+    mostPieces = Math.max(mostPieces, pieceCount);
+  }
+  expect(mostPieces).toBeGreaterThan(20);
+});
+
+test('no entry has more than a piece of a long value, and a transaction stores it in pieces too', () => {
+  const machine = new PiecedMachine();
+  machine.run('SET', '{k}a', LONG);
+  machine.run('quoin.exec', ...transaction(['SET', '{k}b', LONG]).slice(1));
+  expect(machine.log.filter((entry) => entry.includes(LONG.slice(0, PIECE_BYTES + 1)))).toEqual([]);
+  expect(machine.pieceCount).toBe(2 * Math.ceil(LONG.length / PIECE_BYTES));
+  expect(plain(machine.run('DBSIZE'))).toBe(2);
+});
+
+test('a long value that was stored whole is read and changed as before', () => {
+  const machine = new PiecedMachine();
+  machine.write(command('SET'), [bytes('{k}a'), bytes(LONG)]);
+  expect([plain(machine.run('APPEND', '{k}a', '!')), machine.pieceCount]).toEqual([LONG.length + 1, 0]);
+  expect(plain(machine.run('GET', '{k}a'))).toBe(`${LONG}!`);
+});
+
+test('a value that looks like a head of pieces is an ordinary string', () => {
+  const machine = new PiecedMachine();
+  machine.run('SET', '{k}a', LONG);
+  const head = recordsOf(machine.machine, SLOT).find(({ bucketId }) => bucketId === 0)!.value;
+  for (const value of [head, Buffer.concat([head, bytes(LONG)])]) {
+    machine.run('MSET', '{k}b', value, '{k}c', LONG);
+    expect(machine.run('GET', '{k}b')).toEqual(value);
+  }
+  expect(plain(machine.run('QUOIN.PLACE', '{k}b', '', head, 0))).toBe('-ERR malformed record');
+});
+
+test('an answer that has a string several times has one copy of it', () => {
+  const machine = new PiecedMachine();
+  machine.run('SET', '{k}a', LONG);
+  machine.run('SET', '{k}b', LONG);
+  const [one, , other] = machine.run('MGET', '{k}a', '{k}b', '{k}a') as Buffer[];
+  expect(one).toBe(other);
+});
+
+test('a script that has come with long arguments is known by its hash afterwards', () => {
+  const machine = new PiecedMachine();
+  const [name, key, source, ...rest] = script('return #ARGV[1]', '{k}a', LONG);
+  expect(machine.run(String(name), key!, source!, ...rest)).toBe(LONG.length);
+  expect(machine.run(String(name), key!, '', ...rest)).toBe(LONG.length);
+});
+
+test('times of day in a write in pieces follow the clock of the log', () => {
+  const machine = new PiecedMachine();
+  machine.before = (request) => ({ ...request, ...translateTimes(request.definition, request.args, 5000) });
+  machine.run('SET', '{k}a', LONG, 'PXAT', machine.nowMs + 1000);
+  expect(machine.run('PTTL', '{k}a')).toBe(6000);
+});
+
+describe('a write that does not finish', () => {
+  test('is invisible, and its pieces are removed after a while', () => {
+    const machine = new PiecedMachine();
+    machine.before = (request) => (request.definition.name === 'quoin.with-pieces' ? undefined : request);
+    machine.run('SET', '{k}a', LONG);
+    expect(plain([machine.run('GET', '{k}a'), machine.run('DBSIZE')])).toEqual([null, 0]);
+    machine.expire();
+    expect(machine.pieceCount).toBeGreaterThan(0);
+    machine.nowMs += LIMITS.unfinishedWriteMs + 1000;
+    machine.expire();
+    expect(machine.pieceCount).toBe(0);
+  });
+
+  test('because a flush has removed its first pieces begins again, a few times', () => {
+    const machine = new PiecedMachine();
+    let flushes = 1;
+    machine.before = (request) => {
+      const isThird =
+        request.definition.name === 'quoin.piece' && Number(request.args[2]) === 2 * PIECE_BYTES;
+      if (isThird && flushes-- > 0) machine.run('FLUSHDB');
+      return request;
+    };
+    expect(plain([machine.run('SET', '{k}a', LONG), machine.run('GET', '{k}a')])).toEqual(['+OK', LONG]);
+    expect(machine.pieceCount).toBe(machine.namedCount);
+    flushes = 100;
+    expect(machine.run('SET', '{k}a', LONG)).toMatchObject({ code: 'WRITE_INTERRUPTED' });
+    expect([machine.run('GET', '{k}a'), machine.pieceCount]).toEqual([null, 0]);
+  });
+});
+
+test('requests of a finished write that come again change nothing', () => {
+  const machine = new PiecedMachine();
+  const sent: Request[] = [];
+  machine.before = (request) => sent[sent.push(request) - 1];
+  machine.run('SET', '{k}a', LONG);
+  for (const { definition, args } of sent) machine.write(definition, args);
+  machine.write(command('quoin.drop-pieces'), sent[1]!.args.slice(0, 2));
+  machine.nowMs += 2 * LIMITS.unfinishedWriteMs;
+  machine.expire();
+  expect(plain(machine.run('GET', '{k}a'))).toBe(LONG);
+});
