@@ -2,7 +2,8 @@
  * `npm run campaign`: the long proof. The simulator over many seeds; the tests that search for failures, with thirty times the effort; then
  * the process tests with many kills and with nodes away for long (`--away`: seconds), bytes changed in all their files (`--damages`) and
  * values of 100 MB (`--large`: megabytes in all), and with a large slot (`--slot`: megabytes). It is the same code that `npm test` runs for a
- * short while. At last the process tests run on each version of Node.js that is supported.
+ * short while. Then the process tests run on each version of Node.js that is supported. At last the steps of the Dockerfile are
+ * tried (`try-image.mjs`), which needs root.
  *
  *   npm run campaign -- --seeds 200 --steps 100000 --kills 100 --away 60 --damages 3000 --large 4000 --seed 1
  *
@@ -75,5 +76,6 @@ await runScript(async () => {
     process.stderr.write(`Process tests on Node.js ${version}\n`);
     versions += await runChild(nodeOfVersion(version), processTests);
   }
-  return simulation + searching + processes + versions === 0 ? 0 : 1;
+  const image = await runChild(process.execPath, [join(ROOT, 'scripts', 'try-image.mjs')]);
+  return simulation + searching + processes + versions + image === 0 ? 0 : 1;
 });

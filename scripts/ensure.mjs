@@ -247,6 +247,8 @@ const DEBIAN_PACKAGES = {
   'golang-etcd-server-dev': () => existsSync('/usr/share/gocode/src/go.etcd.io/etcd/clientv3'),
   'nats-server': () => commandExists('nats-server'),
   prometheus: () => commandExists('promtool'),
+  debootstrap: () => commandExists('debootstrap'),
+  iproute2: () => commandExists('ip'),
   systemd: () => commandExists('systemd-analyze'),
 };
 
