@@ -203,7 +203,7 @@ export async function serveNode(
     localLogin.close();
     security?.close();
     try {
-      await Promise.all(doors.map((door) => door.close()));
+      await Promise.all([...doors.map((door) => door.close()), env.network.drainClients()]);
     } finally {
       await node.stop();
     }

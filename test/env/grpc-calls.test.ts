@@ -1,20 +1,24 @@
 /** Raw HTTP/2, since a gRPC client does not send half of a message. */
 import { once } from 'node:events';
-import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
+import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2';
 import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { watchCalls } from '../../src/env/real/grpc-calls.js';
+import { type OpenCalls, watchCalls } from '../../src/env/real/grpc-calls.js';
 
 const LIMIT_BYTES = 1_000_000;
 const bytes = (message: Buffer): Buffer => message;
 
 let server: Server;
+let calls: OpenCalls;
+let carriedOut: number;
 let session: ClientHttp2Session;
 
 beforeEach(async () => {
+  calls = watchCalls(LIMIT_BYTES);
+  carriedOut = 0;
   server = new Server({
     'grpc.max_receive_message_length': -1,
-    interceptors: [watchCalls(LIMIT_BYTES).intercept],
+    interceptors: [calls.intercept],
   });
   const method = {
     path: '/test/Length',
@@ -28,8 +32,10 @@ beforeEach(async () => {
   server.addService(
     { Length: method },
     {
-      Length: ({ request }: { request: Buffer }, answer: (error: null, reply: Buffer) => void) =>
-        answer(null, Buffer.from(String(request.length))),
+      Length: ({ request }: { request: Buffer }, answer: (error: null, reply: Buffer) => void) => {
+        carriedOut++;
+        answer(null, Buffer.from(String(request.length)));
+      },
     },
   );
   const port = await new Promise<number>((resolve, reject) =>
@@ -88,4 +94,18 @@ test('clients may send far ahead', async () => {
   call.end();
   await statusOf(call);
   while (session.remoteSettings.initialWindowSize !== 1024 * 1024) await once(session, 'remoteSettings');
+});
+
+test('when clients are sent away, calls that were taken are answered, and later ones are refused before they start', async () => {
+  const taken = send(10, 5);
+  expect(await statusOf(send(1, 1).end())).toBe(status.OK);
+  // This call is sent before the client can read that it is sent away.
+  const late = send(1, 1).end();
+  expect(calls.sendAway()).toBe(true);
+  await expect(statusOf(late)).rejects.toThrow();
+  expect(late.rstCode).toBe(constants.NGHTTP2_REFUSED_STREAM);
+  expect(calls.isAnswering).toBe(true);
+  expect(await statusOf(taken.end(Buffer.alloc(5)))).toBe(status.OK);
+  await expect.poll(() => calls.isAnswering).toBe(false);
+  expect(carriedOut).toBe(2);
 });

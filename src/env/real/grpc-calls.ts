@@ -3,6 +3,7 @@
  *
  * - a status that sends clients to other nodes when the node stops. The library itself cancels their calls, which looks as if the
  *   clients had done so;
+ * - an end without failed calls: clients are sent away first, and the calls that were taken are answered;
  * - a bound on the bytes of all partly received messages. The library bounds each message separately, and a thousand clients may
  *   send one at a time;
  * - windows (RFC 9113, 5.2) that let large values arrive in fewer round trips than the 64 KiB of the protocol's default.
@@ -10,7 +11,7 @@
  * The library does not expose the HTTP/2 stream of a call, so it is read from a private field. Without that field there is
  * neither bound nor window: a test notices that.
  */
-import type { ServerHttp2Stream } from 'node:http2';
+import { constants, type Http2Session, type ServerHttp2Stream } from 'node:http2';
 import { Duplex } from 'node:stream';
 import { Metadata, ServerInterceptingCall, type ServerInterceptor, status } from '@grpc/grpc-js';
 import type { ErrorCode } from '../../base/errors.js';
@@ -23,6 +24,13 @@ type EndOfCall = Parameters<ServerInterceptingCall['sendStatus']>[0];
 
 export interface OpenCalls {
   readonly intercept: ServerInterceptor;
+  /** Whether a call with one request and one reply waits for its answer. Streams may last as long as their clients want. */
+  readonly isAnswering: boolean;
+  /**
+   * Tells all clients to send further calls elsewhere (GOAWAY), and returns whether there are any. Their connections stay open: a client that
+   * finds its connection closed before it has read this cannot know which calls were taken.
+   */
+  sendAway(): boolean;
   /** Ends all calls because the node stops. Answers that were already sent still arrive. */
   end(): void;
 }
@@ -33,21 +41,35 @@ function refusal(code: status, quoinCode: ErrorCode, details: string): EndOfCall
   return { code, details, metadata };
 }
 
+/**
+ * Refuses a call that arrives after the clients were sent away. GOAWAY names the last call that was taken, and clients repeat later ones
+ * elsewhere by themselves (RFC 9113, 8.7), so this one must never start.
+ */
+function refuse(call: Parameters<ServerInterceptor>[1], stream: ServerHttp2Stream): ServerInterceptingCall {
+  stream.close(constants.NGHTTP2_REFUSED_STREAM);
+  return new ServerInterceptingCall(call, { start: () => undefined });
+}
+
 /** `limitBytes`: the bound for all partly received messages; tests set a smaller one. */
 export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): OpenCalls {
   const open = new Set<ServerInterceptingCall>();
-  const widened = new WeakSet<object>();
+  const unary = new Set<ServerInterceptingCall>();
+  const sessions = new Set<Http2Session>();
   let totalBytes = 0;
+  let isSendingAway = false;
 
-  const intercept: ServerInterceptor = (_method, call) => {
+  const intercept: ServerInterceptor = ({ requestStream, responseStream }, call) => {
     const stream: unknown = Reflect.get(call, 'stream');
     if (!(stream instanceof Duplex)) return new ServerInterceptingCall(call);
     const { session } = stream as ServerHttp2Stream;
-    if (session !== undefined && !widened.has(session)) {
-      widened.add(session);
+    if (session !== undefined && !sessions.has(session)) {
+      sessions.add(session);
+      session.once('close', () => sessions.delete(session));
       session.settings({ initialWindowSize: STREAM_WINDOW_BYTES });
       session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
+      if (isSendingAway) session.goaway();
     }
+    if (isSendingAway) return refuse(call, stream as ServerHttp2Stream);
     let partBytes = 0;
     let isOver = false;
     const release = (): void => {
@@ -74,15 +96,26 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
           onCancel: () => {
             isOver = true;
             open.delete(watched);
+            unary.delete(watched);
             release();
           },
         }),
     });
     open.add(watched);
+    if (!requestStream && !responseStream) unary.add(watched);
     return watched;
   };
   return {
     intercept,
+    get isAnswering() {
+      return unary.size > 0;
+    },
+    sendAway: () => {
+      // A second GOAWAY would name a later call, which is an error of the protocol.
+      if (!isSendingAway) for (const session of sessions) if (!session.destroyed) session.goaway();
+      isSendingAway = true;
+      return sessions.size > 0;
+    },
     end: () => {
       for (const call of open)
         call.sendStatus(refusal(status.UNAVAILABLE, 'SHUTTING_DOWN', 'the node is stopping'));

@@ -4,6 +4,7 @@
  * node adds the services beside `quoin.v1.Peer`.
  */
 import type { Socket } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
 import {
   logVerbosity,
   Metadata,
@@ -54,6 +55,11 @@ export type AddServices = (server: Server) => ServerInterceptor;
 const MAX_CONCURRENT_CALLS = 1000;
 /** How long calls may take to finish when the node stops. */
 const CLOSE_GRACE_MS = 500;
+/** How long a node that is about to stop waits for the answers to its calls. */
+const DRAIN_MS = 2000;
+const DRAIN_POLL_MS = 5;
+/** The time that clients get to read that they are sent away. Node.js reads no more of an idle connection then, so their answer cannot be awaited. */
+const NOTICE_MS = 500;
 
 export class GrpcClientServer {
   #admit: ServerInterceptor = (_method, call) => new ServerInterceptingCall(call);
@@ -85,7 +91,14 @@ export class GrpcClientServer {
     this.#injector.injectConnection(socket);
   }
 
-  /** Sends clients to other nodes, and ends the calls that do not end by themselves. */
+  /** Sends clients to other nodes. Resolves when the calls in flight are answered, or their time is over. */
+  async drain(): Promise<void> {
+    const deadline = performance.now() + DRAIN_MS;
+    if (this.#calls.sendAway()) await delay(NOTICE_MS);
+    while (this.#calls.isAnswering && performance.now() < deadline) await delay(DRAIN_POLL_MS);
+  }
+
+  /** Ends the calls that do not end by themselves, and closes the connections. */
   close(): void {
     this.#calls.end();
     this.#injector.drain(CLOSE_GRACE_MS);

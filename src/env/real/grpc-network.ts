@@ -64,6 +64,7 @@ class GrpcListener implements Listener {
   #clientServer: Promise<GrpcClientServer> | undefined;
   /** Open connections of clients other than nodes. */
   #clients = 0;
+  #takesClients = true;
   #address = '';
 
   constructor(
@@ -97,6 +98,12 @@ class GrpcListener implements Listener {
     } catch (error) {
       throw listenError(address, error as NodeJS.ErrnoException);
     }
+  }
+
+  async drainClients(): Promise<void> {
+    this.#takesClients = false;
+    const server = await this.#clientServer?.catch(() => undefined);
+    await server?.drain();
   }
 
   async close(): Promise<void> {
@@ -171,7 +178,7 @@ class GrpcListener implements Listener {
   #acceptClient(socket: Socket): void {
     const { maxConnections = LIMITS.maxConnections } = this.#offer ?? {};
     const isFull = this.#clients >= maxConnections || isBeyond(socket, descriptorBounds().clients);
-    if (isFull || this.#offer?.enter?.(socket) === false) {
+    if (!this.#takesClients || isFull || this.#offer?.enter?.(socket) === false) {
       socket.destroy();
       return;
     }
@@ -233,6 +240,7 @@ export interface ClientOffer {
 
 export class GrpcNetwork implements Network {
   readonly #reads = new SharedReads();
+  #listener: GrpcListener | undefined;
   readonly #offer: ClientOffer | undefined;
   readonly #security: PeerSecurity | undefined;
 
@@ -244,7 +252,13 @@ export class GrpcNetwork implements Network {
   async listen(address: string, accept: (link: Link) => LinkEvents): Promise<Listener> {
     const listener = new GrpcListener(this.#reads, accept, this.#offer, this.#security);
     await listener.listen(address);
+    this.#listener = listener;
     return listener;
+  }
+
+  /** Sends clients other than nodes away, and lets their calls finish. Links between nodes stay open, because the calls need them. */
+  async drainClients(): Promise<void> {
+    await this.#listener?.drainClients();
   }
 
   dial(address: string, events: LinkEvents): Link {

@@ -7,7 +7,10 @@ import { type ClientOffer, GrpcNetwork } from './grpc-network.js';
 import { RealRandom } from './random.js';
 
 /** `offer`: services for gRPC clients on the port that nodes use among themselves. `security`: TLS between nodes. */
-export function realEnv(offer?: ClientOffer, security?: PeerSecurity): Env {
+export function realEnv(
+  offer?: ClientOffer,
+  security?: PeerSecurity,
+): Env & { readonly network: GrpcNetwork } {
   return {
     clock: new RealClock(),
     random: new RealRandom(),
