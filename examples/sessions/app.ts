@@ -21,6 +21,8 @@ const SESSION_SECONDS = 30 * 60;
 
 export interface SessionApp {
   readonly app: Express;
+  /** Returns the node to which the client sends the commands of a slot at present, `host:port`. */
+  readonly nodeOfSlot: (slot: number) => string | undefined;
   readonly close: () => Promise<void>;
 }
 
@@ -118,6 +120,7 @@ export async function createSessionApp(
 
   return {
     app,
+    nodeOfSlot: (slot) => client.slots[slot]?.master.address,
     close: async () => {
       client.destroy();
     },

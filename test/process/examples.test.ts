@@ -5,15 +5,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type TemporaryDirectory, temporaryDirectory } from '../../bench/support/temporary-directory.js';
 import { DEFAULT_WORDS, loadDictionary, verifyDictionary } from '../../examples/load/dictionary.js';
-import { createSessionApp } from '../../examples/sessions/app.js';
+import { createSessionApp, type SessionApp } from '../../examples/sessions/app.js';
+import { slotOf } from '../../src/base/slots.js';
 import { effort } from '../support/effort.js';
-import {
-  type ClusterNode,
-  killLeaderOfKey,
-  portOf,
-  QuoinCluster,
-  waitFor,
-} from '../support/local-cluster.js';
+import { type ClusterNode, portOf, QuoinCluster, waitFor } from '../support/local-cluster.js';
 
 let cluster: QuoinCluster;
 /** By a test before. */
@@ -85,15 +80,17 @@ describe.each([
   { kind: 'an eventual bucket', eventual: true },
 ])('sessions in $kind', ({ eventual }) => {
   let base: string;
+  let nodeOfSlot: SessionApp['nodeOfSlot'];
   const closers: (() => Promise<void>)[] = [];
   beforeAll(async () => {
     if (killed !== undefined) await cluster.revive(killed);
     await cluster.waitUntilWhole();
-    const { app, close } = await createSessionApp(
+    const { app, close, ...client } = await createSessionApp(
       cluster.nodes.map(({ resp }) => `redis://127.0.0.1:${portOf(resp)}`),
       'secret of a test',
       { bucket: eventual ? await createSessionsBucket() : 0, eventual },
     );
+    ({ nodeOfSlot } = client);
     closers.push(close);
     const server = await new Promise<ReturnType<typeof app.listen>>((resolve) => {
       const listening = app.listen(0, '127.0.0.1', () => resolve(listening));
@@ -111,15 +108,12 @@ describe.each([
     for (const close of closers.reverse()) await close();
   });
 
-  /** Logs a user in, who tries again while the application says so; returns the cookie and the key of the session. */
+  /** Logs a user in; returns the cookie and the key of the session. */
   async function login(user: string): Promise<{ readonly cookie: string; readonly key: string }> {
-    const response = await waitFor('the application to take a login', 60_000, async () => {
-      const answer = await fetch(`${base}/login`, {
-        method: 'POST',
-        headers: { 'content-type': 'application/json' },
-        body: JSON.stringify({ user }),
-      });
-      return answer.status === 503 ? undefined : answer;
+    const response = await fetch(`${base}/login`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ user }),
     });
     expect(response.status).toBe(201);
     const cookie = response.headers.get('set-cookie')?.split(';')[0] ?? '';
@@ -142,7 +136,11 @@ describe.each([
     const { cookie, key } = await login('ada');
     expect(await (await ask('/me', cookie)).json()).toEqual({ user: 'ada', visits: 1 });
 
-    killed = await killLeaderOfKey(cluster, key);
+    // The client's choice depends on the bucket, and on who led when it connected. If another node died, this session would go on at once,
+    // while commands for other slots still wait for the dead node, and fail when the client gives it up.
+    const serving = nodeOfSlot(slotOf(Buffer.from(key)));
+    killed = cluster.nodes.find(({ resp }) => resp === serving)!;
+    await cluster.kill(killed);
 
     const statuses = new Set<number>();
     const after = await waitFor('the application answers again', 60_000, async () => {
@@ -156,13 +154,9 @@ describe.each([
     expect(after.visits).toBeGreaterThan(1);
     expect([...statuses].filter((status) => status !== 200 && status !== 503)).toEqual([]);
 
-    // And a new login works with a node less, once the client knows who serves its session.
+    // The client has asked for the slots again, so a new login works with a node less.
     const second = await login('alan');
-    const statusOf = async (): Promise<number | undefined> => {
-      const { status } = await ask('/me', second.cookie);
-      return status === 503 ? undefined : status;
-    };
-    expect(await waitFor('the new session to be read', 60_000, statusOf)).toBe(200);
+    expect((await ask('/me', second.cookie)).status).toBe(200);
   });
 
   test('lie where they should', async () => {
