@@ -15,6 +15,7 @@ const COMMANDS: ReadonlyMap<string, () => Promise<AddCommand>> = new Map([
   ['up', async () => (await import('./commands/up.js')).addUpCommand],
   ['ps', async () => (await import('./commands/ps.js')).addPsCommand],
   ['logs', async () => (await import('./commands/logs.js')).addLogsCommand],
+  ['restart', async () => (await import('./commands/restart.js')).addRestartCommand],
   ['stop', async () => (await import('./commands/stop.js')).addStopCommand],
   ['start', async () => (await import('./commands/start.js')).addStartCommand],
   ['init', async () => (await import('./commands/init.js')).addInitCommand],

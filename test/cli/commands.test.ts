@@ -13,6 +13,7 @@ const COMMANDS = [
   ['up'],
   ['ps'],
   ['logs'],
+  ['restart'],
   ['stop'],
   ['start'],
   ['config'],
@@ -130,7 +131,7 @@ describe('the command line', () => {
   });
 
   test('says where there is no local cluster', async () => {
-    for (const command of ['ps', 'logs', 'stop'])
+    for (const command of ['ps', 'logs', 'restart', 'stop'])
       expectFailure(await quoin([command, '--dir', '/nowhere']), 1, 'NOT_FOUND');
   });
 

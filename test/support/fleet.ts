@@ -34,9 +34,9 @@ export class QuoinProcess {
   stderr = '';
   readonly #child: ChildProcess;
 
-  /** `wrapper`: a command that runs the rest of its arguments, such as `prlimit`. */
-  constructor(words: readonly string[], wrapper: readonly string[] = []) {
-    const [command = '', ...args] = [...wrapper, process.execPath, QUOIN, ...words];
+  /** `wrapper`: a command that runs the rest of its arguments, such as `prlimit`. `program`: the script, when it is not of this build. */
+  constructor(words: readonly string[], wrapper: readonly string[] = [], program = QUOIN) {
+    const [command = '', ...args] = [...wrapper, process.execPath, program, ...words];
     this.#child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
     this.pid = this.#child.pid ?? 0;
     this.#child.stdout?.on('data', (chunk: Buffer) => {
@@ -212,11 +212,15 @@ export class Fleet {
 
   startNode(
     id: string,
-    options: { readonly wrapper?: readonly string[]; readonly words?: readonly string[] } = {},
+    options: {
+      readonly wrapper?: readonly string[];
+      readonly words?: readonly string[];
+      readonly program?: string;
+    } = {},
   ): QuoinProcess {
     if (this.#processes.get(id)?.alive === true) throw new Error(`node ${id} runs already`);
     const words = ['start', '--config', this.node(id).configurationPath, ...(options.words ?? [])];
-    const process = new QuoinProcess(words, options.wrapper);
+    const process = new QuoinProcess(words, options.wrapper, options.program);
     this.#processes.set(id, process);
     this.#everStarted.push({ id, process });
     return process;

@@ -197,6 +197,7 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
   Group: objectOf({
     id: COUNT,
     'name?': TEXT,
+    'elects?': FLAG,
     members: listOf(TEXT),
     loggers: listOf(TEXT),
     departing: listOf(TEXT),

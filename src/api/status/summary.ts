@@ -76,6 +76,8 @@ export interface GroupSummary extends LogSummary {
   readonly id: number;
   /** Name of the group's shard. Undefined in clusters without shards. */
   readonly name?: string;
+  /** Whether the members of a shard replace its primary by themselves. Undefined in clusters without shards. */
+  readonly elects?: boolean;
   /** Nodes that belong to the group once no change is in progress. */
   readonly members: readonly string[];
   /** Additional nodes that vote and keep the log, but hold no data. */
@@ -225,7 +227,7 @@ function groupSummary(id: number, answers: Answers): GroupSummary {
   const former = asList(best.formerReplicas).map((nodes) => asList(nodes).map(text));
   return {
     id,
-    ...(typeof best.name === 'string' ? { name: best.name } : {}),
+    ...(typeof best.name === 'string' ? { name: best.name, elects: best.elects === true } : {}),
     joining: all.filter((_, index) => !voters.includes(wanted[index]!)),
     departing: [...new Set(leavers)].filter((node) => !all.includes(node)),
     ...first,

@@ -7,13 +7,13 @@ import type { Command } from 'commander';
 import { counted } from '../../api/status/progress.js';
 import { QuoinError } from '../../base/errors.js';
 import { integerOption } from '../connection.js';
-import { type CliContext, type CliIo, printJson, printLine, shortPath } from '../io.js';
+import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { addToLayout, layoutIn, type NodeLayout } from '../up/layout.js';
 import { failureIn } from '../up/node-process.js';
 import { checkFree } from '../up/ports.js';
 import { serves } from '../up/probe.js';
 import { startProgress } from '../up/progress.js';
-import { supervisorOf } from '../up/state.js';
+import { checkSupervisor } from '../up/state.js';
 
 const POLL_MS = 100;
 const PROBE_TIMEOUT_MS = 2000;
@@ -25,14 +25,6 @@ interface AddOptions {
   readonly spare?: boolean;
   readonly log?: boolean;
   readonly json?: boolean;
-}
-
-/** Throws when no `quoin up` is running to start the nodes. */
-function checkSupervisor(dir: string): void {
-  if (supervisorOf(dir) !== undefined) return;
-  throw new QuoinError('NOT_FOUND', `no quoin up runs the cluster in ${shortPath(dir)}`, {
-    remedy: 'Start it with `quoin up`. `quoin start --join` adds a node to a cluster on other machines.',
-  });
 }
 
 /** Returns the error that ended the node, if its log has one after this size. */

@@ -6,6 +6,7 @@ import { remarksIn } from '../../api/status/remarks.js';
 import type { ClusterStatus, GroupSummary, RingNodeStatus } from '../../api/status/summary.js';
 import { verdictOf } from '../../api/status/verdict.js';
 import { visibleLine } from '../../base/visible-text.js';
+import { askAbsence } from '../absence.js';
 import { type ConnectionOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { adviceIn } from '../status/advice.js';
@@ -23,6 +24,7 @@ import { addSlotsCommand } from './cluster-slots.js';
 interface StatusOptions extends ConnectionOptions {
   readonly json?: boolean;
   readonly check?: boolean;
+  readonly without?: readonly string[];
 }
 
 function lagText(lag: GroupSummary['lag']): string {
@@ -127,18 +129,30 @@ export function addClusterCommand(program: Command, context: CliContext): void {
 
   withHttp(cluster.command('status'))
     .description('show nodes, versions, groups, leaders, epochs and lag, and whether all is well')
-    .option('--check', 'exit with 1 unless the cluster is healthy')
+    .option('--check', 'exit with 1 unless the cluster is healthy, or can do without the nodes of --without')
+    .option(
+      '--without <nodes>',
+      'say whether these nodes may be taken down: ids, separated by commas',
+      (text: string, before: readonly string[] = []) => [...new Set([...before, ...text.split(',')])],
+    )
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
-      '\nExamples:\n  $ quoin cluster status\n  $ quoin cluster status --json\n  $ quoin cluster status --check > /dev/null || echo trouble',
+      '\nExamples:\n  $ quoin cluster status\n  $ quoin cluster status --json\n  $ quoin cluster status --check > /dev/null || echo trouble\n  $ quoin cluster status --check --without n2 && systemctl stop quoin@n2',
     )
     .action(async (options: StatusOptions) => {
-      const status = await withCluster(options, io, (client) => clusterStatus(client, options.timeout));
+      const { status, without } = await withCluster(options, io, async (client) => {
+        const found = await clusterStatus(client, options.timeout);
+        return {
+          status: found,
+          without: options.without && (await askAbsence(client, found, options.without)),
+        };
+      });
       const verdict = verdictOf(status);
-      if (options.json === true) printJson(io, { ...status, verdict, advice: adviceIn(status) });
+      if (options.json === true) printJson(io, { ...status, verdict, without, advice: adviceIn(status) });
       else printLine(io.stdout, `${formatStatus(status)}\n\n${verdict.text}`);
-      if (options.check === true && !verdict.healthy) context.exitCode = 1;
+      if (options.json !== true && without !== undefined) printLine(io.stdout, without.text);
+      if (options.check === true && !(without?.isSafe ?? verdict.healthy)) context.exitCode = 1;
     });
 
   addPlanCommand(cluster, context);

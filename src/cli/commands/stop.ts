@@ -5,7 +5,7 @@ import { QuoinError } from '../../base/errors.js';
 import { type CliContext, printJson, printLine, shortPath } from '../io.js';
 import { layoutIn } from '../up/layout.js';
 import { runningNodes } from '../up/listeners.js';
-import { supervisorOf } from '../up/state.js';
+import { supervisorOf, terminate } from '../up/state.js';
 
 const POLL_MS = 50;
 /** Longer than the time after which `quoin up` kills its nodes. */
@@ -14,17 +14,6 @@ const TIMEOUT_MS = 20_000;
 interface StopOptions {
   readonly dir: string;
   readonly json?: boolean;
-}
-
-function terminate(pid: number): void {
-  try {
-    process.kill(pid, 'SIGTERM');
-  } catch (error) {
-    // The process has already ended.
-    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return;
-    const remedy = 'Stop it as the user who started it.';
-    throw new QuoinError('NOT_PERMITTED', `process ${pid} cannot be stopped`, { cause: error, remedy });
-  }
 }
 
 /** Resolves when `pids` returns no process. */

@@ -4,9 +4,11 @@
  *   DIR/cluster.json   options of the cluster, and the nodes added and removed since (`roster.ts`)
  *   DIR/n1.yaml        the node's configuration, written again by each `up`
  *   DIR/n1.log         its log
+ *   DIR/n1.restart     a request to start it again (`restart-request.ts`)
  *   DIR/shards.yaml    the shards of a sharded store (`sharded.ts`)
  *   DIR/ca.crt, ...    certificates and a login, with `--tls` (`secured.ts`)
  *   DIR/up.json        the `quoin up` that runs it (`state.ts`)
+ *   DIR/LOCK           held by `quoin restart`
  *   DIR/up.log         output of `quoin up` when it runs in the background
  *   DIR/n1/            the node's data
  *

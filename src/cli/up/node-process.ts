@@ -109,23 +109,24 @@ export class NodeProcess {
 
   /** Returns why the node ended: the last error that it printed, or its last line, or the usual cause of a signal. */
   lastWords(): { readonly code: ErrorCode; readonly message: string } {
-    const lines = this.#endOfLog();
+    const lines = endOfLog(this.layout.logPath);
     const signal = this.#exit?.signal ?? undefined;
     if (signal !== undefined) return { code: 'INTERNAL', message: causeOfSignal(signal, lines) };
     return failureIn(lines) ?? { code: 'INTERNAL', message: lines.at(-1) ?? 'it left no log' };
   }
+}
 
-  #endOfLog(): string[] {
-    try {
-      const bytes = readFileSync(this.layout.logPath);
-      return bytes
-        .subarray(Math.max(0, bytes.length - TAIL_BYTES))
-        .toString('utf8')
-        .trim()
-        .split('\n');
-    } catch {
-      return [];
-    }
+/** Returns the last lines of a node's log. */
+export function endOfLog(logPath: string): string[] {
+  try {
+    const bytes = readFileSync(logPath);
+    return bytes
+      .subarray(Math.max(0, bytes.length - TAIL_BYTES))
+      .toString('utf8')
+      .trim()
+      .split('\n');
+  } catch {
+    return [];
   }
 }
 

@@ -1,5 +1,6 @@
-/** Checks whether a node serves, which means that it is ready, or that other nodes answer for whatever it still lacks. */
+/** Asks a node of a local cluster for its readiness. */
 import { readFileSync } from 'node:fs';
+import type { JsonObject } from '../../base/json-values.js';
 import { getOnce } from '../../client/ask-node.js';
 import { NOBODY } from '../../client/login.js';
 import { parseNodeUrl } from '../../client/node-choice.js';
@@ -7,18 +8,30 @@ import { jsonObjectOf } from '../../client/problem.js';
 import { httpScheme } from '../../client/tls.js';
 import type { NodeLayout } from './layout.js';
 
-/** Never rejects. An unreachable node does not serve. */
-export async function serves(
-  { http, ca }: Pick<NodeLayout, 'http' | 'ca'>,
-  timeoutMs: number,
-): Promise<boolean> {
+type Probed = Pick<NodeLayout, 'http' | 'ca'>;
+
+/** Resolves with the answer of `/readyz`, which is empty when there is none. */
+async function readinessOf({ http, ca }: Probed, timeoutMs: number): Promise<JsonObject> {
   try {
     const tls = ca === undefined ? undefined : { ca: readFileSync(ca) };
     const node = parseNodeUrl(`${httpScheme(tls)}://${http}`);
     const { status, body } = await getOnce(node, '/readyz', { ...NOBODY, tls }, timeoutMs);
-    return status === 200 || jsonObjectOf(body)?.covered === true;
+    return { ...jsonObjectOf(body), ready: status === 200 };
   } catch {
     // The node is unreachable, or the file with the authority's certificate is missing or damaged.
-    return false;
+    return {};
   }
+}
+
+/** Resolves with whether the node is ready, or other nodes answer for whatever it still lacks. Never rejects. */
+export async function serves(node: Probed, timeoutMs: number): Promise<boolean> {
+  const { ready, covered } = await readinessOf(node, timeoutMs);
+  return ready === true || covered === true;
+}
+
+/** Resolves with the reason for which the node is not ready, or with undefined when it is. Never rejects. */
+export async function obstacleOf(node: Probed, timeoutMs: number): Promise<string | undefined> {
+  const { ready, detail } = await readinessOf(node, timeoutMs);
+  if (ready === true) return undefined;
+  return typeof detail === 'string' ? detail : 'it does not answer';
 }

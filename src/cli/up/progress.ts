@@ -4,6 +4,8 @@ import { type CliIo, type Output, printLine } from '../io.js';
 export interface ProgressLine {
   /** Sets the text for the current step. */
   update(text: string): void;
+  /** Makes room for a line of output. */
+  clear(): void;
   /** Ends the progress, and clears the line that was redrawn. */
   end(): void;
 }
@@ -29,9 +31,13 @@ class DrawnLine implements ProgressLine {
     this.#draw();
   }
 
+  clear(): void {
+    this.#output.write(CLEAR_LINE);
+  }
+
   end(): void {
     clearInterval(this.#timer);
-    this.#output.write(CLEAR_LINE);
+    this.clear();
   }
 
   #draw(): void {
@@ -55,6 +61,8 @@ class LoggedLines implements ProgressLine {
     if (this.#pause === undefined) this.#print();
   }
 
+  clear(): void {}
+
   end(): void {
     clearTimeout(this.#pause);
   }
@@ -69,6 +77,6 @@ class LoggedLines implements ProgressLine {
 }
 
 export function startProgress(io: CliIo, quiet: boolean): ProgressLine {
-  if (quiet) return { update: () => undefined, end: () => undefined };
+  if (quiet) return { update: () => undefined, clear: () => undefined, end: () => undefined };
   return io.interactive ? new DrawnLine(io.stdout) : new LoggedLines(io.stdout);
 }

@@ -1,10 +1,12 @@
 /**
- * `DIR/up.json`: identifies the `quoin up` that runs the cluster in a directory, for `quoin ps` and `quoin stop`. The system may
+ * `DIR/up.json`: identifies the `quoin up` that runs the cluster in a directory, for `quoin ps`, `restart` and `stop`. The system may
  * reuse a process id, so the start time of the process is recorded too.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { QuoinError } from '../../base/errors.js';
+import { shortPath } from '../io.js';
 
 const fileIn = (dir: string): string => join(dir, 'up.json');
 
@@ -21,6 +23,10 @@ function beginningOf(pid: number): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+export function isRunning(pid: number): boolean {
+  return beginningOf(pid) !== undefined;
 }
 
 /** Records that this process runs the cluster in `dir`. */
@@ -50,5 +56,25 @@ export function supervisorOf(dir: string): Supervisor | undefined {
     return isAlive() ? { pid, isAlive } : undefined;
   } catch {
     return undefined;
+  }
+}
+
+/** Throws when no `quoin up` is running to start the nodes. */
+export function checkSupervisor(dir: string): void {
+  if (supervisorOf(dir) !== undefined) return;
+  throw new QuoinError('NOT_FOUND', `no quoin up runs the cluster in ${shortPath(dir)}`, {
+    remedy: 'Start it with `quoin up`. docs/operating.md says what to do in a cluster on other machines.',
+  });
+}
+
+/** Asks a process to stop. */
+export function terminate(pid: number): void {
+  try {
+    process.kill(pid, 'SIGTERM');
+  } catch (error) {
+    // The process has already ended.
+    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return;
+    const remedy = 'Stop it as the user who started it.';
+    throw new QuoinError('NOT_PERMITTED', `process ${pid} cannot be stopped`, { cause: error, remedy });
   }
 }

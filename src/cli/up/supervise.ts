@@ -6,11 +6,12 @@
  * - no node is started before the ports and the directory have been checked;
  * - no node keeps running after this function has ended, for whatever reason;
  * - a node that has left the cluster is not started again. Any other node that dies stays dead, so that users can try failures,
- *   unless `--restart` is given.
+ *   unless `--restart` is given or `quoin restart` asks for it.
  */
 import { type FSWatcher, rmSync, statSync, watch } from 'node:fs';
 import { parseAddress } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
+import { holderOf } from '../../env/real/directory-lock.js';
 import type { RunningProxy } from '../../proxy/server.js';
 import { type CliIo, printLine, shellWord, shortPath } from '../io.js';
 import { openProxy } from '../open-proxy.js';
@@ -28,6 +29,7 @@ import { checkPorts } from './ports.js';
 import { serves } from './probe.js';
 import { startProgress } from './progress.js';
 import { printReady } from './ready.js';
+import { RestartRequest } from './restart-request.js';
 import { rosterPath, strikeNode } from './roster.js';
 import { localLogin, proxyCertificate } from './secured.js';
 import { forgetSupervisor, recordSupervisor } from './state.js';
@@ -78,7 +80,10 @@ class LocalCluster {
 
   startAll(): void {
     this.#rosterChangedMs = this.#rosterTimeMs();
-    for (const node of this.#nodes) this.#processes.start(node);
+    for (const node of this.#nodes) {
+      new RestartRequest(node).remove();
+      this.#processes.start(node);
+    }
   }
 
   get nodes(): readonly NodeLayout[] {
@@ -89,9 +94,27 @@ class LocalCluster {
     return statSync(rosterPath(this.#dir), { throwIfNoEntry: false })?.mtimeMs ?? 0;
   }
 
-  /** Starts nodes that are added to the roster from now on. */
+  /** Starts a node that is down if `quoin restart` has asked for it. Returns whether it did. */
+  #startIfRequested(node: NodeLayout): boolean {
+    const request = new RestartRequest(node);
+    // A process of `quoin start` may have the directory.
+    const isDown = this.#processes.get(node.id)?.exit !== undefined && holderOf(node.dir) === undefined;
+    if (this.#stopping || !isDown || !request.isOpen) return false;
+    this.#processes.start(node);
+    this.#say(`Node ${node.id} starts again: pid ${this.pidOf(node.id)}`);
+    try {
+      request.answer(this.pidOf(node.id));
+    } catch (error) {
+      request.remove();
+      printLine(this.#io.stderr, asError(error).message);
+    }
+    return true;
+  }
+
+  /** From now on, starts nodes that are added to the roster or that `quoin restart` asks for. */
   followRoster(): void {
     const look = (): void => {
+      for (const node of this.#nodes) this.#startIfRequested(node);
       const changedMs = this.#rosterTimeMs();
       if (changedMs === this.#rosterChangedMs || changedMs === 0) return;
       this.#rosterChangedMs = changedMs;
@@ -128,7 +151,7 @@ class LocalCluster {
     await strikeNode(this.#dir, id);
   }
 
-  /** Handles the end of a node. Returns whether the node is started again. */
+  /** Handles the end of a node. Returns whether the node is to be started again after the back-off. */
   #onDeath(child: NodeProcess, backoffMs: number): boolean {
     // Until the cluster has formed, `waitUntilReady` reports nodes that end, and the command fails.
     if (!this.#formed) return false;
@@ -137,6 +160,7 @@ class LocalCluster {
       this.#strike(layout).catch((error: unknown) => printLine(this.#io.stderr, asError(error).message));
       return false;
     }
+    if (this.#startIfRequested(layout)) return false;
     const restarts = this.#options.restart === true;
     const next = restarts
       ? `back in ${backoffMs} ms`

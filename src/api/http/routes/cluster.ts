@@ -110,7 +110,7 @@ function groupJson(
   const holds = withDigest && members.includes(node.id);
   return {
     id: group,
-    ...(described?.name === undefined ? {} : { name: described.name }),
+    ...(described?.name === undefined ? {} : { name: described.name, elects: described.elects === true }),
     members,
     loggers: described?.loggers ?? [],
     departing: described?.departing ?? [],

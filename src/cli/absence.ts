@@ -1,0 +1,129 @@
+/**
+ * Decides whether a cluster can do without some of its nodes, for `quoin cluster status --without`.
+ *
+ * Only nodes that say that they are ready count as remaining. Without the others, every log must keep a majority of its voters, every shard
+ * a primary, every bucket its reads and writes, and clients a node to ask.
+ */
+import { abilitiesIn } from '../api/status/abilities.js';
+import type { ClusterStatus, GroupSummary, LogSummary } from '../api/status/summary.js';
+import { are, list } from '../api/status/words.js';
+import { QuoinError } from '../base/errors.js';
+import type { ClusterClient } from '../client/cluster-client.js';
+import { FIRST_BUCKETS, STANDING_BUCKETS } from '../server/configuration/types.js';
+
+export interface Absence {
+  readonly nodes: readonly string[];
+  readonly isSafe: boolean;
+  /** Why the nodes are needed. Empty when it is safe. */
+  readonly reasons: readonly string[];
+  readonly text: string;
+}
+
+/** The buckets that a cluster has without being asked, so that users can compare replications. */
+const SAMPLE_BUCKETS = [...FIRST_BUCKETS, ...STANDING_BUCKETS]
+  .map(({ name }) => name)
+  .filter((name) => name !== 'default');
+
+type Remaining = ReadonlySet<string>;
+
+const logsOf = (group: GroupSummary): readonly LogSummary[] => [group, ...(group.logs ?? [])];
+
+function keepsMajority({ working, voters }: LogSummary, group: GroupSummary, remaining: Remaining): boolean {
+  const lost = voters - working.filter((id) => remaining.has(id)).length;
+  // While members change, the voters are those of two configurations, and each needs a majority. The smaller one decides.
+  const wanted = group.members.length + (group.loggers?.length ?? 0);
+  return 2 * lost < Math.min(voters, wanted);
+}
+
+/** A new group has no slots yet, and a ring has no logs. */
+function groupsWithLogs({ groups, ring }: ClusterStatus): readonly GroupSummary[] {
+  return ring === undefined ? groups.filter(({ id, slots }) => id === 0 || slots > 0) : [];
+}
+
+function lostMajorities(status: ClusterStatus, remaining: Remaining): string[] {
+  const names = groupsWithLogs(status)
+    .filter(({ elects }) => elects !== false)
+    .filter((group) => !logsOf(group).every((log) => keepsMajority(log, group, remaining)))
+    .map(({ id, name }) => name ?? `group ${id}`);
+  return names.length === 0 ? [] : [`${list(names)} would have no majority`];
+}
+
+function lostPrimaries(status: ClusterStatus, remaining: Remaining): string[] {
+  return groupsWithLogs(status).flatMap(({ id, name = id, elects, leader, working }) => {
+    if (elects !== false || remaining.has(leader ?? '')) return [];
+    const heir = working.find((node) => remaining.has(node));
+    const remedy = heir === undefined ? '' : ` (first run \`quoin cluster failover ${name} --to ${heir}\`)`;
+    return [`${name} would have no primary${remedy}`];
+  });
+}
+
+/** The log after the other nodes have left, and a remaining one has taken over. */
+function logAmong<Log extends LogSummary>(log: Log, remaining: Remaining): Log {
+  const working = log.working.filter((id) => remaining.has(id));
+  return { ...log, working, leader: working[0] ?? null };
+}
+
+function lostBuckets(status: ClusterStatus, remaining: Remaining): string[] {
+  const nodes = status.nodes.filter(({ id }) => remaining.has(id));
+  const groups = status.groups.map((group) => ({
+    ...logAmong(group, remaining),
+    logs: (group.logs ?? []).map((log) => logAmong(log, remaining)),
+  }));
+  return abilitiesIn({ ...status, nodes, groups }).flatMap(({ name, ability }) =>
+    ability === 'available' ? [] : [`bucket ${name} would be ${ability}`],
+  );
+}
+
+function reasonsAgainst(status: ClusterStatus, absent: readonly string[]): string[] {
+  if (status.epoch === null) return ['the cluster has not formed yet'];
+  const others = status.nodes.filter(({ id }) => !absent.includes(id));
+  const ready = others.filter((node) => node.ready);
+  const remaining = new Set(ready.map(({ id }) => id));
+  const ofLogs = [...lostMajorities(status, remaining), ...lostPrimaries(status, remaining)];
+  // The buckets of a log that stops need no mention.
+  const losses = ofLogs.length > 0 ? ofLogs : lostBuckets(status, remaining);
+  if (!ready.some(({ roles }) => roles.includes('coordinator'))) losses.push('no node would answer clients');
+  if (losses.length === 0) return [];
+  const down = others.filter(({ up }) => !up).map(({ id }) => id);
+  const waiting = others.filter(({ id, up }) => up && !remaining.has(id)).map(({ id }) => id);
+  return [...are(down, 'down'), ...are(waiting, 'not ready'), ...losses];
+}
+
+/** Throws NOT_FOUND for an id that the cluster does not have. */
+export function absenceOf(status: ClusterStatus, nodes: readonly string[]): Absence {
+  const known = status.nodes.map(({ id }) => id);
+  const unknown = nodes.find((id) => !known.includes(id));
+  if (unknown !== undefined && status.epoch !== null)
+    throw new QuoinError('NOT_FOUND', `there is no node '${unknown}'; the cluster has ${known.join(', ')}`, {
+      remedy: 'Name nodes by their ids.',
+    });
+  const reasons = reasonsAgainst(status, nodes);
+  const isSafe = reasons.length === 0;
+  const verdict = isSafe ? 'may be taken down' : `must not be taken down: ${reasons.join('; ')}`;
+  return { nodes, isSafe, reasons, text: `${list(nodes)} ${verdict}` };
+}
+
+/** A bucket that cannot be read may have keys. */
+async function isEmpty(client: ClusterClient, bucket: string): Promise<boolean> {
+  const first = client.bucket(bucket).scanBytes()[Symbol.asyncIterator]().next();
+  return await first.then(
+    ({ done }) => done === true,
+    () => false,
+  );
+}
+
+/** Like `absenceOf`, but sample buckets without keys do not count. With two replicas some of them need both, and would forbid every stop. */
+export async function askAbsence(
+  client: ClusterClient,
+  status: ClusterStatus,
+  nodes: readonly string[],
+): Promise<Absence> {
+  const strict = absenceOf(status, nodes);
+  if (strict.isSafe || !status.nodes.every(({ id, ready }) => ready || nodes.includes(id))) return strict;
+  const areUnused = await Promise.all(
+    status.buckets.map(
+      async ({ name }) => SAMPLE_BUCKETS.includes(String(name)) && (await isEmpty(client, String(name))),
+    ),
+  );
+  return absenceOf({ ...status, buckets: status.buckets.filter((_, index) => !areUnused[index]) }, nodes);
+}

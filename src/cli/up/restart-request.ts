@@ -1,0 +1,53 @@
+/**
+ * `DIR/n1.restart`: with this file, empty, `quoin restart` asks the `quoin up` that runs the cluster to start a node as soon as it is down.
+ * `quoin up` answers by writing the id of the new process into it.
+ */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { diskError } from '../../env/real/disk-errors.js';
+import type { NodeLayout } from './layout.js';
+
+export class RestartRequest {
+  readonly #path: string;
+
+  constructor({ dir }: NodeLayout) {
+    this.#path = `${dir}.restart`;
+  }
+
+  /** Whether the request is made and not answered yet. */
+  get isOpen(): boolean {
+    return this.#read() === '';
+  }
+
+  /** The process that was started. Undefined: there is no answer. */
+  get pid(): number | undefined {
+    return Number(this.#read()) || undefined;
+  }
+
+  make(): void {
+    this.#write('');
+  }
+
+  answer(pid: number): void {
+    this.#write(String(pid));
+  }
+
+  remove(): void {
+    rmSync(this.#path, { force: true });
+  }
+
+  #read(): string | undefined {
+    try {
+      return readFileSync(this.#path, 'utf8');
+    } catch {
+      return undefined;
+    }
+  }
+
+  #write(text: string): void {
+    try {
+      writeFileSync(this.#path, text);
+    } catch (error) {
+      throw diskError(error, 'write', this.#path);
+    }
+  }
+}
