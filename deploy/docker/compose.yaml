@@ -1,5 +1,6 @@
 # Three nodes on one machine, to try them out: docker compose --file deploy/docker/compose.yaml up --build --wait
 # They need no password, so their ports are open to this machine alone.
+# `up` alone would replace all three at once. For a new image name one service after the other: up --wait --no-deps n1
 name: quoin
 
 x-node: &node

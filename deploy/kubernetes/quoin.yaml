@@ -33,7 +33,7 @@ spec:
     - { name: http, port: 8001 }
     - { name: grpc, port: 9001 }
 ---
-# Kubernetes empties machines one node at a time.
+# Kubernetes empties a machine only while all other pods are ready.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: { name: quoin }
@@ -49,6 +49,8 @@ spec:
   replicas: 3
   # One node alone is never ready: the first ones wait for each other.
   podManagementPolicy: Parallel
+  # A new image replaces one pod after the other, each when the one before is ready again.
+  updateStrategy: { type: RollingUpdate }
   selector: { matchLabels: { app: quoin } }
   template:
     metadata:
@@ -92,6 +94,8 @@ spec:
           startupProbe: { httpGet: { path: /healthz, port: http }, periodSeconds: 2, failureThreshold: 900 }
           livenessProbe: { httpGet: { path: /healthz, port: http }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
           readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 2, timeoutSeconds: 2 }
+          # The services stop sending new connections to a pod a moment after it was told to end.
+          lifecycle: { preStop: { exec: { command: [sleep, '5'] } } }
           # One core for each node; docs/production.md has the memory for a number of keys.
           resources:
             requests: { cpu: '1', memory: 2Gi }

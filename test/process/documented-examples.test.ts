@@ -20,6 +20,7 @@ const WITHOUT_EXAMPLE = [
   'When nodes come and go',
   'Two data nodes and a log replica',
   'A node starts',
+  'Update the nodes one by one',
   'Large values',
   'A disk is full',
   'Damaged and differing data',
