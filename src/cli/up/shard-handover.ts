@@ -2,31 +2,31 @@
 import { readFileSync } from 'node:fs';
 import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../../api/access/local-login.js';
 import { asList, asObject } from '../../base/json-values.js';
-import { ClusterClient } from '../../client/cluster-client.js';
+import { Caller } from '../../client/caller.js';
+import { JsonCall } from '../../client/json-call.js';
+import { parseNodeUrl } from '../../client/node-choice.js';
+import { httpScheme } from '../../client/tls.js';
 import type { NodeLayout } from './layout.js';
 
 /** Longer than a node waits for a new primary. */
 const TIMEOUT_MS = 15_000;
+const PRIMARIES = '/v1/cluster/primaries';
 
 /** Does nothing for a replica, or for a primary without one. */
 export async function handOverShard({ id, http, dir, ca }: NodeLayout): Promise<void> {
-  const { password } = readLocalAccess(dir);
   const tls = ca === undefined ? undefined : { ca: readFileSync(ca) };
-  const login = { username: LOCAL_ADMINISTRATOR, password, tls };
-  const client = await ClusterClient.open({
-    addresses: [http],
-    login,
-    timeoutMs: TIMEOUT_MS,
-    searchMs: TIMEOUT_MS,
-  });
+  // This login is valid at one node, so no other one is asked.
+  const login = { username: LOCAL_ADMINISTRATOR, password: readLocalAccess(dir).password, tls };
+  const nodes = [parseNodeUrl(`${httpScheme(tls)}://${http}`)];
+  const caller = new Caller({ nodes, login, timeoutMs: TIMEOUT_MS, linksLeaders: false });
   try {
-    const { primaries } = await client.request('GET', '/v1/cluster/primaries');
+    const { primaries } = await caller.run(new JsonCall('GET', PRIMARIES, undefined));
     for (const { group, primary, members } of asList(primaries).map(asObject)) {
       const to = asList(members).find((member) => member !== id);
       if (primary === id && to !== undefined)
-        await client.request('POST', `/v1/cluster/primaries/${String(group)}`, { to });
+        await caller.run(new JsonCall('POST', `${PRIMARIES}/${String(group)}`, { to }));
     }
   } finally {
-    client.close();
+    caller.close();
   }
 }
