@@ -14,10 +14,3 @@ export async function leaderOfKey(cluster: QuoinCluster, key: string, viaId?: st
   const slot = slotOf(Buffer.from(key));
   return await waitFor(`a leader for the slot of '${key}'`, 30_000, () => cluster.leaderOfSlot(slot, viaId));
 }
-
-/** Kills the node that leads a key's slot; returns it. */
-export async function killLeaderOfKey(cluster: QuoinCluster, key: string): Promise<ClusterNode> {
-  const leader = await leaderOfKey(cluster, key);
-  await cluster.kill(leader);
-  return leader;
-}
