@@ -32,8 +32,9 @@ const FOUND: Readonly<Record<string, RegExp>> = {
 
 it.each(LEVEL_MUTATIONS)(
   'the simulator catches $name',
-  async ({ name, focus, firstSeed = 1, apply }) => {
-    onTestFinished(apply());
+  async (mutation) => {
+    const { name, focus, firstSeed = 1 } = mutation;
+    onTestFinished(mutation.apply());
     for (let seed = firstSeed; seed < firstSeed + 60; seed++) {
       const options = { seed: String(seed), steps: 8000, nodes: 4, focus, patienceMs: PATIENCE_MS };
       const { violation } = await runSimulation(options);
