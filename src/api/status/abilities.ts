@@ -6,8 +6,10 @@
  * bucket accepts reads while r of a key's replicas answer, and writes while w of them do. During a change of replicas, the former
  * ones must meet the same condition. A node with a full disk accepts no writes.
  */
+
 import type { JsonObject } from '../../base/json-values.js';
 import { type ClusterStatus, type GroupSummary, isAtWork, type NodeStatus } from './summary.js';
+import { are, list } from './words.js';
 
 /** The share of groups in which an operation works. */
 type Extent = 'everywhere' | 'in part' | 'nowhere';
@@ -103,4 +105,18 @@ export function abilitiesIn({ buckets, groups, nodes }: ClusterStatus): BucketAb
     const concerned = owners.filter((group) => hasKeysOf(bucket, group));
     return { name: String(bucket.name), ability: abilityOf(bucket, concerned, nodes) };
   });
+}
+
+export function describeAbilities(buckets: readonly BucketAbility[]): string {
+  const names = new Map<Ability, string[]>();
+  for (const { name, ability } of buckets) names.set(ability, [...(names.get(ability) ?? []), name]);
+  const working = names.get('available') ?? [];
+  if (working.length === buckets.length) return 'all buckets can be read and written';
+  const restricted = [...names].flatMap(([ability, some]) =>
+    ability === 'available' ? [] : are(some, ability),
+  );
+  return [
+    ...restricted,
+    ...(working.length === 0 ? [] : [`${list(working)} still can be read and written`]),
+  ].join('; ');
 }

@@ -1,8 +1,8 @@
 /** Summarizes the cluster's status in one line: healthy, or what is down or not ready, and which buckets still work. */
-import { abilitiesIn, type BucketAbility } from './abilities.js';
+import { abilitiesIn, type BucketAbility, describeAbilities } from './abilities.js';
 import { changesIn } from './progress.js';
 import { type ClusterStatus, isAtWork, type NodeStatus } from './summary.js';
-import { are, describeAbilities, list } from './words.js';
+import { are, list } from './words.js';
 
 export interface Trouble {
   readonly text: string;

@@ -1,10 +1,10 @@
 /** The cluster at a glance: what is wrong and what to do, what clients feel, who has which slots, and what is in progress. */
 import { useSignal } from '@preact/signals';
+import { describeAbilities } from '../../api/status/abilities.js';
 import { formatBytes, formatCount, formatMs, plural } from '../../api/status/figures.js';
 import type { Overview } from '../../api/status/overview.js';
 import { describeMoving } from '../../api/status/progress.js';
 import type { GroupSummary } from '../../api/status/summary.js';
-import { describeAbilities } from '../../api/status/words.js';
 import { overview, rates, ratesRefusal } from '../cluster.js';
 import { Chart } from '../parts/chart.js';
 import { Notice, WithCommands } from '../parts/notice.js';
