@@ -1,5 +1,5 @@
 /**
- * `npm run campaign`: the long proof. The simulator over many seeds; the tests that search for failures, with thirty times the effort; then
+ * `npm run campaign`: the long proof. The simulator over many seeds; all tests in one process, with thirty times the effort and all variants; then
  * the process tests with many kills and with nodes away for long (`--away`: seconds), bytes changed in all their files (`--damages`) and
  * values of 100 MB (`--large`: megabytes in all), and with a large slot (`--slot`: megabytes). It is the same code that `npm test` runs for a
  * short while. Then the process tests run on each version of Node.js that is supported. At last the steps of the Dockerfile are
@@ -25,11 +25,6 @@ const DEFAULTS = {
   slot: '5000',
   seed: '1',
 };
-
-/** Folders of tests that ask `test/support/effort.ts` how much to do. */
-const SEARCHING_TESTS = ['sim', 'protocol', 'log', 'engine', 'replication/log'].map(
-  (part) => `test/${part}/`,
-);
 
 function readOptions() {
   const options = Object.fromEntries(Object.keys(DEFAULTS).map((name) => [name, { type: 'string' }]));
@@ -65,7 +60,7 @@ await runScript(async () => {
     runner,
     'run',
     '--testTimeout=3600000',
-    ...SEARCHING_TESTS,
+    ...['--project', 'fast', '--project', 'simulated'],
   ]);
   const processTests = [runner, 'run', '--project', 'process*'];
   const processes = await runChild(process.execPath, processTests);
