@@ -2,6 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
 
+/** A busy machine adds this number of jobs within the time-out of a request. */
+const BULK_JOBS = 200;
 const LOOK_EVERY_MS = 25;
 const PATIENCE_MS = process.env.QUOIN_EFFORT === undefined ? 50_000 : 250_000;
 
@@ -54,10 +56,11 @@ export class Scene {
   }
 
   /** Adds jobs whose data are their numbers. `optionsOf` gets that number. */
-  add(count, optionsOf = () => ({})) {
-    return this.queue.addBulk(
-      Array.from({ length: count }, (_, number) => ({ name: 'job', data: number, opts: optionsOf(number) })),
-    );
+  async add(count, optionsOf = () => ({})) {
+    const jobs = Array.from({ length: count }, (_, data) => ({ name: 'job', data, opts: optionsOf(data) }));
+    const added = [];
+    while (jobs.length > 0) added.push(...(await this.queue.addBulk(jobs.splice(0, BULK_JOBS))));
+    return added;
   }
 
   untilCount(state, count, queue = this.queue) {

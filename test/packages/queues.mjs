@@ -20,8 +20,11 @@ async function play(place, [name, run], number) {
 
 export default {
   async bullmq(place) {
-    const cases = Object.entries({ ...CASES, ...(IS_CAMPAIGN ? LARGE_CASES : {}) });
-    await Promise.all(cases.map((each, number) => play(place, each, number)));
+    await Promise.all(Object.entries(CASES).map((each, number) => play(place, each, number)));
+    if (!IS_CAMPAIGN) return;
+    // One at a time, because each of them keeps the group busy.
+    for (const [number, each] of Object.entries(LARGE_CASES).entries())
+      await play(place, each, `large-${number}`);
   },
 
   async bull(place) {
