@@ -1,6 +1,6 @@
 /**
- * The largest values arrive at every node while other clients use all of them, and each leader keeps leading; also while other
- * nodes crash and lose their disks.
+ * The largest values are written and read while other clients use all nodes, and each leader keeps leading; also while nodes crash
+ * and lose their disks. The tests print how long small requests wait meanwhile.
  *
  * `QUOIN_LARGE_MB`: megabytes in all, in values of 100 MB (`npm run campaign`).
  */
@@ -110,15 +110,20 @@ test('values of the greatest size unseat no leader, and small requests are answe
       leaderships(fleet),
     );
     const value = Buffer.alloc(LIMITS.maxValueBytes, 'v');
-    await besideSmallRequests('128 MiB were written twice', askers, async () => {
-      // One of these two at least does not lead the key's group.
-      for (const writer of writers.slice(0, 2)) expect(await set(writer, value)).toMatch(/^(OK|UNKNOWN )/);
+    const slot = slotOf(Buffer.from('large'));
+    const owner = (await groupsOf(fleet, 'n1')).find(({ slots }) =>
+      slots.some(({ from, to }) => slot >= from && slot <= to),
+    );
+    // The value has to be forwarded.
+    const other = fleet.nodes.findIndex(({ id }) => id !== owner?.leader);
+    await besideSmallRequests('128 MiB were written', askers, async () => {
+      expect(await set(writers[other]!, value)).toMatch(/^(OK|UNKNOWN )/);
       await waitFor('the value to be there', PATIENCE_MS, async () =>
         (await writers[0]?.call('STRLEN', 'large')) === value.length ? true : undefined,
       );
     });
     await besideSmallRequests('128 MiB were read', askers, async () => {
-      const answer = await fetch(`http://${fleet.node('n1').http}/v1/kv/default/large`);
+      const answer = await fetch(`http://${fleet.nodes[other]!.http}/v1/kv/default/large`);
       let readBytes = 0;
       for await (const part of answer.body ?? []) readBytes += (part as Uint8Array).length;
       expect(readBytes).toBe(value.length);
