@@ -16,6 +16,8 @@ import { optimizations } from '../bench/optimizations/optimizations.js';
 import { repairSummary } from '../bench/repair/repair-tables.js';
 import { plot } from '../bench/support/plot.js';
 import { median } from '../bench/support/statistics.js';
+import { compactTypeTable } from '../bench/types/figures.js';
+import { types } from '../bench/types/types.js';
 
 const DOCS = fileURLToPath(new URL('../docs/', import.meta.url));
 const PAGE = join(DOCS, 'benchmarks.md');
@@ -64,6 +66,7 @@ export function renderBenchmarks(directory = RESULTS_DIRECTORY): string {
     'Each store runs alone, with 256 clients that know which node to ask, 100,000 keys, and values of 64 bytes.',
     () => {
       const rates = THROUGHPUT_MEASURES.map(({ name }) => [name, take(name)] as const);
+      const collections = figuresOf(types);
       const allowed = (figuresOf(limits) ?? []).map(
         ({ name, p50Ms }) => `${name} takes ${p50Ms.toFixed(3)} ms`,
       );
@@ -72,6 +75,7 @@ export function renderBenchmarks(directory = RESULTS_DIRECTORY): string {
       );
       return [
         ...throughputTables(Object.fromEntries(rates.filter(([, figures]) => figures !== undefined))),
+        ...(collections === undefined ? [] : [compactTypeTable(collections)]),
         ...(allowed.length === 0 ? [] : [`What the machine allows, in the median: ${allowed.join('; ')}.`]),
         ...(outages.length === 0
           ? []

@@ -55,6 +55,8 @@ export interface CompareOptions {
   readonly movingKeys: number;
   /** Number of keys that the measure `engines` writes to each node. */
   readonly engineKeys: number;
+  /** Elements of each large collection of the measure `types`. */
+  readonly typeElements: number;
   readonly growth: GrowthOptions;
   readonly scale: ScaleOptions;
   readonly seeds: number;
@@ -204,6 +206,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     slowReplicaSeconds: quick ? 4 : 10,
     movingKeys: quick ? 20_000 : 1_000_000,
     engineKeys: quick ? 5000 : 100_000,
+    typeElements: quick ? 10_000 : 1_000_000,
     growth: {
       sizes: sizes(values.keys) ?? (quick ? [1000, 20_000] : [100_000, 1_000_000, 10_000_000]),
       fillLimitMs: 200_000,

@@ -18,6 +18,7 @@ import { measureSlowReplica } from '../repair/slow-replica.js';
 import { measureScale, type ScaleFigures, scaleTable } from '../scale/scale.js';
 import { measureTlsRates, tlsRatesTable } from '../security/tls-rates.js';
 import { measureUserRates, userRatesTable } from '../security/user-rates.js';
+import { types } from '../types/types.js';
 import type { Part } from './part.js';
 import { memoryEngine, simulator } from './programs.js';
 
@@ -72,6 +73,7 @@ export const failover = part({
 
 export const PARTS = [
   limits,
+  types,
   ...EVALUATION,
   optimizations,
   repair,

@@ -88,7 +88,8 @@ export async function startRedisCluster(): Promise<RunningSystem & { readonly po
   };
 }
 
-async function startReplicated(): Promise<RunningSystem> {
+/** Also returns the port of the master. */
+export async function startReplicated(): Promise<RunningSystem & { readonly port: number }> {
   const servers = await startServers((index, basePort) => [
     ...['--appendonly', 'yes', '--appendfsync', 'always'],
     ...(index === 0 ? [] : ['--replicaof', `127.0.0.1 ${basePort}`]),
@@ -105,6 +106,7 @@ async function startReplicated(): Promise<RunningSystem> {
     throw error;
   }
   return {
+    port,
     // One master serves all keys, so routed and plain are the same.
     run: (workload) => redisBenchmark(port, { ...workload, mode: 'plain' }),
     stop: () => servers.stop(),

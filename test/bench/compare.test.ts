@@ -1,10 +1,16 @@
 /** The comparison's parts that need no load: reading figures, statistics, tables, options, and the accounting of outages. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { MEASURE_NAMES, parseCompareOptions } from '../../bench/compare/options.js';
-import { type Results, renderResults, storedResult, storeResults } from '../../bench/compare/results.js';
+import {
+  RESULTS_DIRECTORY,
+  type Results,
+  renderResults,
+  storedResult,
+  storeResults,
+} from '../../bench/compare/results.js';
 import { enginesTable } from '../../bench/engines/engines.js';
 import { linesPlot, linesTable } from '../../bench/evaluation/lines.js';
 import { type Acknowledgement, measureFailover } from '../../bench/failover/failover.js';
@@ -247,6 +253,26 @@ describe('results', () => {
   test('are those of docs/benchmarks.md', () => {
     const page = readFileSync(new URL('../../docs/benchmarks.md', import.meta.url), 'utf8');
     expect(page).toBe(renderBenchmarks());
+    expect(page.split('\n').length).toBeLessThanOrEqual(81);
+  });
+
+  test('of collections show ratios beside their targets, and fit into docs/benchmarks.md', () => {
+    const types = {
+      elements: 1_000_000,
+      quoin: { RPUSH: [20_000], 'BullMQ, 1 worker': [500, 600, 700] },
+      redis: { RPUSH: [40_000], 'BullMQ, 1 worker': [800] },
+      small: { hash: [20_000], list: [20_000] },
+      large: { hash: [18_000] },
+    };
+    const text = renderResults({ ...results, figures: { types } }, 'markdown');
+    expect(text).toContain('| BullMQ, 1 worker | 600 | 800 | 0.75 | 0.70 |');
+    expect(text).toContain('| hash | 20.0 k | 18.0 k | 0.90 | 0.80 |\n| list | 20.0 k | – | – | 0.80 |');
+    const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    cpSync(RESULTS_DIRECTORY, directory, { recursive: true });
+    storeResults({ ...results, figures: { types } }, directory);
+    const page = renderBenchmarks(directory);
+    expect(page).toContain('| quoin | 20.0 k (0.50) | 600 (0.75) | 18.0 k (0.90) | – (–) |');
     expect(page.split('\n').length).toBeLessThanOrEqual(81);
   });
 

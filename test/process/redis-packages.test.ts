@@ -5,11 +5,12 @@ import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type RunningProcess, startProcess } from '../../bench/support/processes.js';
 import { SPREAD_KEYS } from '../../bench/support/quoin-cluster.js';
+import { installPackages, PACKAGES_FOLDER } from '../../bench/support/redis-packages.js';
 import { cleanUp, end, ROOT, runNode } from '../support/applications.js';
 import { IS_CAMPAIGN } from '../support/effort.js';
 import { INSTALL_TIMEOUT_MS } from '../support/installation.js';
 import { type ClusterNode, QuoinCluster } from '../support/local-cluster.js';
-import { FOLDER, installedVersions, installPackages, listedPackages } from '../support/redis-packages.js';
+import { installedVersions, listedPackages } from '../support/redis-packages.js';
 
 /** A campaign also has large queues. */
 const ROUND_TIMEOUT_MS = IS_CAMPAIGN ? 330_000 : 90_000;
@@ -34,7 +35,7 @@ beforeAll(async () => {
   await installPackages();
   // Cluster clients find leaders on several nodes.
   cluster = await QuoinCluster.start({ args: SPREAD_KEYS });
-  programs = await startProcess(process.execPath, [join(FOLDER, 'run.mjs')]);
+  programs = await startProcess(process.execPath, [join(PACKAGES_FOLDER, 'run.mjs')]);
   const [{ http }] = cluster.nodes as [(typeof cluster.nodes)[0]];
   for (const [index, { name, keys }] of PACKAGES.entries()) {
     const answer = await fetch(`http://${http}/v1/buckets`, {
@@ -102,7 +103,7 @@ test('the program of the page on queues runs, and prints what its comments say',
   const printed = [...code.matchAll(/^console\.log\(.*; \/\/ (.*)$/gm)].map(([, line]) => line);
   // The packages are installed in a folder of their own, which does not have Quoin.
   const built = code.replace("'quoin'", `'${pathToFileURL(join(ROOT, 'dist', 'src', 'index.js')).href}'`);
-  const program = await runNode(['--input-type=module', '-e', built], { directory: FOLDER });
+  const program = await runNode(['--input-type=module', '-e', built], { directory: PACKAGES_FOLDER });
   expect([await end(program), program.output().trim().split('\n')]).toEqual([0, printed]);
   expect(printed).toHaveLength(3);
 });
