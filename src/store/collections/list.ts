@@ -66,10 +66,17 @@ export class List {
   }
 
   push(end: ListEnd, value: Buffer): void {
+    this.pushAll(end, [value]);
+  }
+
+  pushAll(end: ListEnd, values: readonly Buffer[]): void {
     const outermost = this.#outermost(end);
     const step = end === 'left' ? -SPACING : SPACING;
-    this.#put(outermost === undefined ? MIDDLE : positionOf(outermost) + step, value);
-    this.#collection.count++;
+    const first = outermost === undefined ? MIDDLE : positionOf(outermost) + step;
+    for (const [index, value] of values.entries()) {
+      this.#put(first + index * step, value);
+      this.#collection.count++;
+    }
   }
 
   /** The outermost elements at one end, that one first. */

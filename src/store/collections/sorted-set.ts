@@ -98,7 +98,11 @@ export class SortedSet {
   }
 
   set(member: Buffer, score: number): void {
-    const present = this.scoreOf(member);
+    this.replace(member, this.scoreOf(member), score);
+  }
+
+  /** Like `set`, for a caller that has just read the `present` score. */
+  replace(member: Buffer, present: number | undefined, score: number): void {
     if (present === undefined) this.#collection.count++;
     else this.#order.remove(this.#nameOf(member, present));
     const value = Buffer.alloc(SCORE_BYTES);

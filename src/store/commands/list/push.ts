@@ -18,7 +18,7 @@ function pushing(end: ListEnd, createsList: boolean, details: Details): CommandD
     execute({ keyspace }, args) {
       const list = createsList ? List.open(keyspace, args[0]!) : List.find(keyspace, args[0]!);
       if (list === undefined) return 0;
-      for (const element of args.slice(1)) list.push(end, element);
+      list.pushAll(end, args.slice(1));
       list.save();
       return list.length;
     },

@@ -73,7 +73,7 @@ function add(keyspace: KeySpace, key: Buffer, { options, members }: Addition): R
     last = scoreFor(options, present, given);
     if (Number.isNaN(last)) return NOT_A_NUMBER;
     if (last === undefined || last === present) continue;
-    set!.set(member, last);
+    set!.replace(member, present, last);
     if (present === undefined) added++;
     else changed++;
   }
