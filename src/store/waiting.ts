@@ -33,7 +33,7 @@ export interface Waiting {
 }
 
 /** Converts a time-out in seconds to milliseconds. A positive one never becomes 0, which would mean no limit. */
-export function parseTimeout(word: Buffer): number | ErrorReply {
+function parseTimeout(word: Buffer): number | ErrorReply {
   const seconds = parseScore(word);
   if (seconds === undefined) return NOT_A_TIMEOUT;
   const timeoutMs = Math.ceil(seconds * 1000);
