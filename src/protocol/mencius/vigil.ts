@@ -63,6 +63,20 @@ export class Vigil {
     if (!isVoter || formerThrough() <= decided() || !presence.hearsMajority) return;
     const turns = this.#openTurnsOf(id, Math.min(formerThrough(), horizon()));
     if (turns !== undefined) instances().revoke(turns, nowMs);
+    this.#approachFreeTurn();
+  }
+
+  /**
+   * Every start reserves further turns, so after several starts in an idle group the first free turn is beyond the horizon. This
+   * member cannot propose then, and the others skip their turns only for an instance that is awaited. So it awaits its last turn
+   * within the horizon, which moves the log and the horizon on.
+   */
+  #approachFreeTurn(): void {
+    const { id, instances, decided, horizon, formerThrough } = this.#host;
+    const { order } = instances();
+    if (order.nextTurn(id, formerThrough()) <= horizon()) return;
+    const turns = order.turnsOf(id, decided(), horizon());
+    if (turns !== undefined) instances().noteHighest(turns.through);
   }
 
   #openTurnsOf(member: NodeId, through: number): Turns | undefined {

@@ -49,6 +49,20 @@ describe('a log with Mencius', () => {
     expect(textsOf(network).filter((text) => text === 'lost its turn')).toHaveLength(1);
   });
 
+  it.each([4, 5, 9])('takes entries at a member that has restarted %i times in an idle group', (restarts) => {
+    const network = new CoreNetwork();
+    network.write('n1', 'before');
+    // Each start reserves further turns, until the next free one is too far ahead of the log to be used.
+    for (let i = 0; i < restarts; i++) {
+      network.crash('n1');
+      network.start('n1');
+      network.pass(100);
+    }
+    network.write('n1', 'after');
+    network.agree();
+    expect(textsOf(network)).toEqual(['before', 'after']);
+  });
+
   it('answers reads at every member with all that was acknowledged before, and writes nothing for them', () => {
     const network = new CoreNetwork();
     for (const id of network.ids) network.write(id, `by ${id}`);
