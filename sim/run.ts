@@ -14,6 +14,7 @@
  */
 
 import { SLOT_COUNT } from '../src/base/slots.js';
+import { canSpareNode } from './absence.js';
 import { Checkers } from './checkers/checkers.js';
 import { EventualKeys } from './checkers/eventual-keys.js';
 import { requireEqualDigests } from './checkers/replica-digests.js';
@@ -407,9 +408,13 @@ class Run {
     this.#cluster.endDiskFaults();
     this.#cluster.healClocks();
     this.#cluster.endMisplacements();
-    // If a node has lost its disk, its groups need all other members.
-    const mayStayDead = this.#swarm.healOnlyMajority && nodes.length > 2 && !nodes.some(({ wiped }) => wiped);
-    if (mayStayDead) {
+    const { rottenLogs, misplacedDisks } = this.#nemesis.counters;
+    const bitFlips = nodes.reduce((sum, { machine }) => sum + machine.disk.counters.bitFlips, 0);
+    const losses = {
+      isAnyWiped: nodes.some(({ wiped }) => wiped),
+      logFaults: rottenLogs + misplacedDisks + bitFlips,
+    };
+    if (this.#swarm.healOnlyMajority && nodes.length > 2 && canSpareNode(this.#swarm, losses)) {
       const dead = this.#random.fork('heal').pick(nodes);
       dead.retired = true;
       this.#cluster.kill(dead, 'keep');
