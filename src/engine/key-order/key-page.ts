@@ -104,6 +104,52 @@ export function childrenBefore(page: Buffer, end = page.length): number[] {
   return children;
 }
 
+/** The keys of a page, each of which is put together only when it is asked for: most walks want one of a hundred. */
+export class PageKeys {
+  readonly #page: Buffer;
+  /** For each entry: its position, the length of its shared beginning, and the position and length of its own bytes. */
+  readonly #positions: number[] = [];
+  readonly #shared: number[] = [];
+  readonly #starts: number[] = [];
+  readonly #lengths: number[] = [];
+
+  constructor(page: Buffer) {
+    this.#page = page;
+    for (let at = 0; at < page.length; at = position) {
+      this.#positions.push(at);
+      this.#shared.push(integerAt(page, at));
+      const length = integerAt(page, position);
+      this.#starts.push(position);
+      this.#lengths.push(length);
+      integerAt(page, position + length);
+    }
+  }
+
+  get count(): number {
+    return this.#positions.length;
+  }
+
+  /** Number of keys before this one, which need not be there. */
+  rankOf(key: Buffer): number {
+    const { at } = findPlace(this.#page, key);
+    return at === this.#page.length ? this.count : this.#positions.indexOf(at);
+  }
+
+  keyAt(rank: number): Buffer {
+    let missing = this.#shared[rank]! + this.#lengths[rank]!;
+    const key = Buffer.allocUnsafe(missing);
+    // The key is filled from its end: each earlier entry that shares less has the bytes before.
+    for (let index = rank; missing > 0; index--) {
+      const shared = this.#shared[index]!;
+      if (shared >= missing) continue;
+      const start = this.#starts[index]!;
+      this.#page.copy(key, shared, start, start + missing - shared);
+      missing = shared;
+    }
+    return key;
+  }
+}
+
 /** The page with one more key. `place`: the result of `findPlace` for it. */
 export function withKey(page: Buffer, key: Buffer, child: number, place: Place): Buffer {
   const { at, sharedBefore, sharedAfter } = place;

@@ -17,6 +17,7 @@ import {
   childrenBefore,
   findPlace,
   type PageEntry,
+  PageKeys,
   type Place,
   readPage,
   sharedBytes,
@@ -154,7 +155,7 @@ export class KeyTree {
     const page = this.#read(number);
     let left = rank;
     for (const child of childrenBefore(page)) {
-      if (child === 0) return readPage(page)[left]?.key;
+      if (child === 0) return new PageKeys(page).keyAt(left);
       const count = this.#countOf(child);
       if (left < count) return this.#keyAt(child, left);
       left -= count;
@@ -198,20 +199,14 @@ export class KeyTree {
 
   #walk(number: number, range: KeyRange, isReverse: boolean, visitor: OrderVisitor): boolean {
     const { from, to } = range;
-    const entries = readPage(this.#read(number));
-    const step = isReverse ? -1 : 1;
-    for (let at = isReverse ? entries.length - 1 : 0; at >= 0 && at < entries.length; at += step) {
-      const { key, child } = entries[at]!;
-      if (child === 0) {
-        if (isInRange(range, key) && !visitor(key)) return false;
-        continue;
-      }
-      const end = entries[at + 1]?.key;
-      const isBefore = end !== undefined && end.compare(from) <= 0;
-      const isAfter = to !== undefined && key.compare(to) >= 0;
-      if (!isBefore && !isAfter && !this.#walk(child, range, isReverse, visitor)) return false;
-    }
-    return true;
+    const page = this.#read(number);
+    const firstChild = findPlace(page, from).child;
+    if (firstChild === 0) return walkLeaf(new PageKeys(page), range, isReverse, visitor);
+    const all = childrenBefore(page);
+    const end = to === undefined ? all.length : all.indexOf(findPlace(page, to).child) + 1;
+    const children = all.slice(all.indexOf(firstChild), end);
+    if (isReverse) children.reverse();
+    return children.every((child) => this.#walk(child, range, isReverse, visitor));
   }
 
   #pathTo(key: Buffer): Step[] {
@@ -327,6 +322,20 @@ export class KeyTree {
     const key = pageKey(number);
     this.#pages.remove(hash32(key) * 4, key);
   }
+}
+
+/** False: the visitor has stopped the walk. */
+function walkLeaf(
+  keys: PageKeys,
+  { from, to }: KeyRange,
+  isReverse: boolean,
+  visitor: OrderVisitor,
+): boolean {
+  const first = keys.rankOf(from);
+  const end = to === undefined ? keys.count : keys.rankOf(to);
+  for (let passed = 0; passed < end - first; passed++)
+    if (!visitor(keys.keyAt(isReverse ? end - 1 - passed : first + passed))) return false;
+  return true;
 }
 
 function overlap(one: KeyRange, other: KeyRange): boolean {

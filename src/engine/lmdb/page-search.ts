@@ -118,9 +118,7 @@ export class PageSearch {
     let page = this.#branches.get(number);
     if (page === undefined) {
       if (this.#branches.size >= MAX_BRANCHES) this.#branches.clear();
-      const bytes = readPage(head, number);
-      checkPage(head, tree, number, bytes, false);
-      page = new TreePage(bytes);
+      page = checkedPage(head, tree, number, false);
       this.#branches.set(number, page);
     }
     return page;
@@ -140,9 +138,8 @@ export class PageSearch {
     for (let level = 1; ; level++) {
       const isLeaf = level === tree.depth;
       if (number < 2 || number >= head.pages) throw new Damage(`${database} refers to page ${number}`);
-      const bytes = readPage(head, number);
-      checkPage(head, tree, number, bytes, isLeaf);
-      const page = new TreePage(bytes);
+      // A branch that is damaged after it was kept misleads LMDB alone, and this search then finds the hidden key.
+      const page = isLeaf ? checkedPage(head, tree, number, true) : this.#branch(head, tree, number);
       const index = page.childIndexOf(storedKey);
       // The first key of a branch counts as the lowest, and is empty.
       for (let beside = isLeaf ? index : Math.max(1, index); beside <= index + 1; beside++)
@@ -177,4 +174,10 @@ export class PageSearch {
     this.#file?.close();
     this.#file = undefined;
   }
+}
+
+function checkedPage(head: Head, tree: Tree, number: number, isLeaf: boolean): TreePage {
+  const bytes = readPage(head, number);
+  checkPage(head, tree, number, bytes, isLeaf);
+  return new TreePage(bytes);
 }
