@@ -146,8 +146,8 @@ export const LIMITS = {
   maxRepliesPerSession: 65536,
   /** Bytes of remembered replies in one group; past it a new reply is kept as 'was applied' only. */
   maxRememberedBytesPerGroup: 64 * MIB,
-  /** A remembered reply larger than this is kept as 'was applied' only. */
-  maxRememberedReplyBytes: 4 * KIB,
+  /** A remembered reply larger than this is kept as 'was applied' only. It is enough for the usual elements of queues. */
+  maxRememberedReplyBytes: 64 * KIB,
   /** Values that one BITOP combines, the patterns of one SORT read, or the entries of a restored stream have, together: two of the greatest size. */
   maxCombinedBytes: 256 * MIB,
   /** Elements of a collection that one COPY copies: it takes about a second, on every replica. */

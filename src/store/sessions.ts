@@ -17,7 +17,15 @@
 import { type ByteReader, type ByteWriter, DecodeError } from '../base/bytes.js';
 import { invariant } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { ErrorReply, isArrayReply, type Reply, SimpleString } from './reply.js';
+import {
+  ErrorReply,
+  isArrayReply,
+  MapReply,
+  PairsReply,
+  type Reply,
+  SetReply,
+  SimpleString,
+} from './reply.js';
 import { readReply, writeReply } from './reply-codec.js';
 
 /** Stands for a reply that is not kept: the command was executed. */
@@ -46,6 +54,9 @@ function replyBytes(reply: Reply): number {
     for (const member of reply) sum += ENTRY_BYTES + replyBytes(member);
     return sum;
   }
+  if (reply instanceof SetReply) return replyBytes(reply.members);
+  if (reply instanceof MapReply) return replyBytes(reply.entries);
+  if (reply instanceof PairsReply) return replyBytes(reply.pairs);
   if (reply instanceof ErrorReply || reply instanceof SimpleString) return reply.text.length;
   return 0;
 }

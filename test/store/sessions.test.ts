@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { ErrorReply } from '../../src/store/reply.js';
+import { ErrorReply, MapReply, PairsReply, SetReply } from '../../src/store/reply.js';
 import { APPLIED, SessionTable } from '../../src/store/sessions.js';
 
 function encode(table: SessionTable): string {
@@ -75,6 +75,16 @@ describe('a session', () => {
     session.remember(1, 0, Buffer.alloc(LIMITS.maxRememberedReplyBytes + 1));
     expect(session.recall(0)).toEqual(Buffer.alloc(LIMITS.maxRememberedReplyBytes));
     expect(session.recall(1)).toBe(APPLIED);
+  });
+
+  test('counts the members of sets, maps and pairs in the size of a reply', () => {
+    const large = Buffer.alloc(LIMITS.maxRememberedReplyBytes);
+    const session = new SessionTable().use('aaaaaaaa', 0, 0);
+    const replies = [new SetReply([large]), new MapReply([[1, large]]), new PairsReply([[large, 1]])];
+    for (const [sequence, reply] of replies.entries()) {
+      session.remember(sequence, 0, reply);
+      expect(session.recall(sequence)).toBe(APPLIED);
+    }
   });
 
   test('admits no more commands under way than may be remembered', () => {
