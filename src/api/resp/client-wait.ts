@@ -8,6 +8,7 @@ import type { RunningWait } from '../../server/waits/wait.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../store/reply.js';
 import type { RequestParser } from './parser.js';
 import type { PendingReply } from './pending.js';
+import type { WaitingCommand } from './session.js';
 
 /** Memory for a chunk besides its bytes. */
 const CHUNK_BYTES = 128;
@@ -16,7 +17,7 @@ const UNBLOCKED = new ErrorReply('WRONG_ARGUMENTS', 'UNBLOCKED client unblocked 
 /** It is never sent: as in Redis the connection ends without a reply, so that clients repeat the command when they have reconnected. */
 const ENDED = ErrorReply.of('SHUTTING_DOWN', 'the connection has ended');
 
-export class ClientWait implements Completion {
+export class ClientWait implements Completion, WaitingCommand {
   /** Undefined: the command does not wait. */
   running: RunningWait | undefined;
   readonly #pending: PendingReply;
@@ -38,24 +39,20 @@ export class ClientWait implements Completion {
     return this.#heldBytes < LIMITS.maxBytesBehindWait;
   }
 
-  /** Keeps bytes of later commands. */
   hold(chunk: Buffer): void {
     this.#chunks.push(chunk);
     this.#heldBytes += chunk.length + CHUNK_BYTES;
   }
 
-  /** CLIENT UNBLOCK. False: the command does not wait. */
   unblock(isError: boolean): boolean {
     this.running?.end(isError ? UNBLOCKED : NULL_ARRAY);
     return this.running !== undefined;
   }
 
-  /** The client has ended its side. It may still read the reply of a command that need not wait. */
   inputEnded(): void {
     this.running?.hurry(ENDED);
   }
 
-  /** The connection ends. */
   end(): void {
     this.running?.end(ENDED);
   }

@@ -7,7 +7,6 @@ import type { PushReply, Reply } from '../../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../../store/types.js';
 import type { Account } from '../access/access-control.js';
 import type { ConnectionEnds } from '../connection-places.js';
-import type { ClientWait } from './client-wait.js';
 import type { CommandEntry } from './command-entry.js';
 import type { HeldLocks } from './held-locks.js';
 import type { ClientSubscriptions } from './subscriptions.js';
@@ -70,6 +69,21 @@ export interface FormerChoices {
 /** CLIENT REPLY: `skip-next` is set by SKIP itself, `skipping` holds for the command after it. */
 export type ReplyMode = 'on' | 'off' | 'skip-next' | 'skipping';
 
+/** A command of a client that waits, such as BLPOP (`client-wait.ts`). */
+export interface WaitingCommand {
+  readonly isBlocked: boolean;
+  /** May more bytes of later commands be held? */
+  readonly hasRoom: boolean;
+  /** Keeps bytes of later commands. */
+  hold(chunk: Buffer): void;
+  /** CLIENT UNBLOCK. False: the command does not wait. */
+  unblock(isError: boolean): boolean;
+  /** The client has ended its side. It may still read the reply of a command that need not wait. */
+  inputEnded(): void;
+  /** The connection ends. */
+  end(): void;
+}
+
 export class ClientSession {
   readonly id: number;
   readonly link: ClientLink;
@@ -99,7 +113,7 @@ export class ClientSession {
   /** Undefined: the client has never subscribed to anything. */
   subscriptions: ClientSubscriptions | undefined = undefined;
   /** Undefined: no command of the client waits. */
-  wait: ClientWait | undefined = undefined;
+  wait: WaitingCommand | undefined = undefined;
   /** Undefined: the client has never held a lock. */
   heldLocks: HeldLocks | undefined = undefined;
   /** Undefined: the client keeps no keys in its own memory. */
