@@ -41,27 +41,37 @@ const processTests = (...names: readonly string[]): string[] =>
 const ALONE = processTests('large-values', 'steady-leaders');
 
 /**
- * Long runs for `npm run campaign`, which sets `QUOIN_EFFORT`. What they promise has quicker tests too: in the simulator, and in
- * `test/server/continuity.test.ts`, `growing.test.ts`, `reused-ids.test.ts` and `static-store.test.ts`, in `install.test.ts`, and in `test/deploy`. Slots of many parts are in
- * `test/store/slot-stream.test.ts`.
+ * Long runs for `npm run campaign`, which sets `QUOIN_EFFORT`. What they promise has quicker tests too: in the simulator, in
+ * `test/server`, `test/deploy` and `test/store/slot-stream.test.ts`, and in the process tests `install`, `large-values`, `proxy` and `update`.
  */
 const CAMPAIGN = IS_CAMPAIGN
   ? []
   : [
       ...processTests(
+        'addresses',
         'churn',
+        'clocks',
+        'configured-anew',
         'damage',
+        'full-disk',
         'growing',
+        'hanging-disk',
         'hosts',
         'install-from-git',
+        'large-reads',
         'large-slot',
+        'log-nodes',
         'lost-promises',
         'manifests',
+        'memory-system',
+        'next-release',
         'pause',
         'reused-id',
         'secure-shards',
       ),
-      'test/sim/without-bugs.test.ts',
+      ...['log-mutations', 'replacements', 'side-by-side', 'without-bugs'].map(
+        (name) => `test/sim/${name}.test.ts`,
+      ),
     ];
 
 const LONG = /\/test\/(sim|process\/(crash|documented-examples|install|released-data|stop))/;

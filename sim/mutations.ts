@@ -508,6 +508,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     sentence:
       'A node that starts again does not know which slots it had for groups that did not own them yet.',
     focus: { ...MOVING_SLOTS, crashEveryMs: 200, massCrashRate: 0.7, downMeanMs: 50 },
+    steps: 30_000,
     apply: () => patchMethod(IncomingSlots.prototype, 'write', () => (writer) => writer.varint(0)),
   },
   {

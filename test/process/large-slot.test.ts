@@ -3,7 +3,7 @@
  * moves to another group, and one replica is damaged. No request fails, and no value is lost.
  *
  * The figures that it prints say what clients feel: the longest request of each part, and the longest turn of each node's event loop.
- * Judge by the turns where other work slows the machine down. `NODE_OPTIONS='--cpu-prof --cpu-prof-dir=DIR'` shows what takes them.
+ * Judge by the turns where other work slows the machine down.
  *
  * `QUOIN_SLOT_MB`: size of the slot (`npm run campaign`).
  */

@@ -8,6 +8,7 @@ import { rot } from '../../sim/rotten-log.js';
 import { asError, QuoinError } from '../../src/base/errors.js';
 import { TOKEN_END, tokenOf } from '../../src/base/slots.js';
 import type { Reply } from '../../src/store/reply.js';
+import { variants } from '../support/effort.js';
 import { command, plain } from '../support/test-machine.js';
 import { segmentsOf, tamper } from './support-damage.js';
 import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
@@ -109,7 +110,7 @@ function damage(world: NodeWorld, number: number, random: SeededRandom): void {
 }
 
 // Orders of events in which members had to take the state of one whose records were damaged, or to put a log together from single entries.
-test.each([12, 39, 52, 68, 135])('what another node has is not lost (%i)', async (seed) => {
+test.each(variants([12, 39, 52, 68, 135], 2))('what another node has is not lost (%i)', async (seed) => {
   const world = new NodeWorld(`everywhere ${seed}`, 3);
   const random = new SeededRandom(`everywhere ${seed}`);
   const clients = new Clients(world, random);

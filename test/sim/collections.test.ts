@@ -2,9 +2,10 @@
 import { expect, it } from 'vitest';
 import { COLLECTION_MUTATIONS, COLLECTIONS } from '../../sim/collection-mutations.js';
 import { runSimulation } from '../../sim/run.js';
+import { variants } from '../support/effort.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
 
-it.each(['raft', 'mencius', 'primary'] as const)(
+it.each(variants(['raft', 'mencius', 'primary'] as const))(
   'collections in a %s bucket keep their promises',
   async (replication) => {
     const focus = { ...COLLECTIONS, replication };

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { LOG_REPLICA_MUTATIONS, LOG_REPLICAS } from '../../sim/log-replica-mutations.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
+import { variants } from '../support/effort.js';
 import { TIMEOUT_MS } from './planted-bugs.js';
 
 /** Both bugs are found by the second. */
@@ -23,7 +24,7 @@ describe('two data nodes and a log replica', () => {
     TIMEOUT_MS,
   );
 
-  it.each(LOG_REPLICA_MUTATIONS.map((mutation) => [mutation.name, mutation] as const))(
+  it.each(variants(LOG_REPLICA_MUTATIONS).map((mutation) => [mutation.name, mutation] as const))(
     'do not when a bug is planted: %s',
     async (_name, mutation) => {
       const { focus } = mutation;

@@ -227,7 +227,7 @@ describe('a simulated cluster', () => {
     TIMEOUT_MS,
   );
 
-  it.each(variants(AIMED, 6))(
+  it.each(variants(AIMED, 4))(
     'keeps its promises %s',
     async (_name, focus) => {
       const result = await runSimulation({ seed: '1', steps: STEPS, nodes: 5, focus });

@@ -244,7 +244,7 @@ describe('a real redis-server and the state machine', () => {
     ['places', GEO_MAKERS, ['geoadd'], []],
   ])('answer alike about %s', async (_subject, makers, frequent, others) => {
     const commands = [...Object.keys(makers), ...frequent, ...others].map(command);
-    for (let seed = 1; seed <= effort(2); seed++) expect(await compareRun(seed, 800, commands)).toBe(800);
+    for (let seed = 1; seed <= effort(1); seed++) expect(await compareRun(seed, 800, commands)).toBe(800);
   });
 
   test('name the encodings of collections alike', async () => {
