@@ -73,9 +73,7 @@ export function renderBenchmarks(directory = RESULTS_DIRECTORY): string {
       const outages = Object.entries(figuresOf(failover) ?? {}).map(
         ([system, all]) => `${Math.round(median(all))} ms (${system}, ${all.length} kills)`,
       );
-      return [
-        ...throughputTables(Object.fromEntries(rates.filter(([, figures]) => figures !== undefined))),
-        ...(collections === undefined ? [] : [compactTypeTable(collections)]),
+      const sentences = [
         ...(allowed.length === 0 ? [] : [`What the machine allows, in the median: ${allowed.join('; ')}.`]),
         ...(outages.length === 0
           ? []
@@ -83,16 +81,21 @@ export function renderBenchmarks(directory = RESULTS_DIRECTORY): string {
               `After a leader is killed, all that it led takes writes again in a median of ${outages.join(', ')}.`,
             ]),
       ];
+      return [
+        ...throughputTables(Object.fromEntries(rates.filter(([, figures]) => figures !== undefined))),
+        ...(collections === undefined ? [] : [compactTypeTable(collections)]),
+        ...(sentences.length === 0 ? [] : [sentences.join(' ')]),
+      ];
     },
   );
   const evaluation = section(
     'Groups, disk and clients',
-    'The figures of published evaluations of stores on Mencius, with 95 % confidence intervals. A group has three members; three more nodes decide the cluster map.',
+    `${PLOTS}\nThe figures of published evaluations of stores on Mencius, with 95 % confidence intervals. A group has three members; three more nodes decide the cluster map. Compare only figures of the same command.`,
     () => {
       const points = [...(figuresOf(groups) ?? []), ...(figuresOf(disk) ?? [])];
       const [waits, rates] = [tablesOf(latency)[0], tablesOf(shards)[0]];
       if (points.length === 0 || waits === undefined || rates === undefined) return [];
-      return [writesTable(points), joined(waits, rates), PLOTS];
+      return [writesTable(points), joined(waits, rates)];
     },
   );
   const switches = section(
