@@ -90,7 +90,7 @@ export function renderBenchmarks(directory = RESULTS_DIRECTORY): string {
   );
   const evaluation = section(
     'Groups, disk and clients',
-    `${PLOTS}\nThe figures of published evaluations of stores on Mencius, with 95 % confidence intervals. A group has three members; three more nodes decide the cluster map. Compare only figures of the same command.`,
+    `${PLOTS} The figures of published evaluations of stores on Mencius, with 95 % confidence intervals. A group has three members; three more nodes decide the cluster map. Compare only figures of the same command.`,
     () => {
       const points = [...(figuresOf(groups) ?? []), ...(figuresOf(disk) ?? [])];
       const [waits, rates] = [tablesOf(latency)[0], tablesOf(shards)[0]];
