@@ -9,7 +9,7 @@
 
 import { asError, InvariantViolation, QuoinError } from '../src/base/errors.js';
 import { placesOf } from '../src/base/key-places.js';
-import { levelOf, type Release, THIS_RELEASE } from '../src/base/levels.js';
+import { levelOf, type Release } from '../src/base/levels.js';
 import { slotOf } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
 import type { NodeServer } from '../src/server/types.js';
@@ -30,7 +30,7 @@ import type { ScheduledEvent, Scheduler, SimulatedProcess } from './scheduler.js
 import { NodeStorage } from './storage.js';
 import type { Swarm } from './swarm.js';
 import { Underway } from './underway.js';
-import { isTooOld, NEWER_RELEASE } from './updates.js';
+import { isTooOld, NEWER_RELEASE, OLDER_RELEASE } from './updates.js';
 import type { BucketAdministration } from './workloads/buckets.js';
 
 /** How long a client waits for a change of the cluster map. */
@@ -176,7 +176,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
         storage,
         state: 'down',
         server: undefined,
-        release: THIS_RELEASE,
+        release: swarm.updateEveryMs > 0 ? OLDER_RELEASE : NEWER_RELEASE,
         failure: undefined,
         lives: 0,
         startedAtMs: 0,

@@ -3,8 +3,8 @@
  * asks for the level to be raised at any time, and often takes a node back at the moment at which it rises. A node that refuses
  * to go on with the older release gets the newer one.
  *
- * Both releases are the present code. In these runs `DECRBY` belongs to the newer one, and the checks here stand for an older node
- * that does not know it.
+ * Both releases are the present code, and the older one speaks one level less. In these runs `DECRBY` belongs to the newer one too, and
+ * the checks here stand for an older node that does not know it.
  */
 import { QuoinError } from '../src/base/errors.js';
 import { HIGHEST_LEVEL, levelOf, type Release, THIS_RELEASE } from '../src/base/levels.js';
@@ -20,8 +20,9 @@ import type { ClusterNode, SimulatedCluster } from './cluster.js';
 import { patchHidden, undoAll } from './patch.js';
 import type { SeededRandom } from './random.js';
 
-const NEWER_LEVEL = HIGHEST_LEVEL + 1;
-export const NEWER_RELEASE: Release = { ...THIS_RELEASE, version: 'newer', highestLevel: NEWER_LEVEL };
+const NEWER_LEVEL = HIGHEST_LEVEL;
+export const NEWER_RELEASE = THIS_RELEASE;
+export const OLDER_RELEASE: Release = { ...THIS_RELEASE, version: 'older', highestLevel: NEWER_LEVEL - 1 };
 
 const RESTART_MEAN_MS = 50;
 /** A node that goes back as the level rises is often away for long enough to need a snapshot. */
@@ -105,7 +106,7 @@ export class Updates {
       if (this.#isStopped) return;
       this.#restart(
         this.#random.pick(this.#cluster.nodes),
-        THIS_RELEASE,
+        OLDER_RELEASE,
         this.#random.exponential(AWAY_MEAN_MS),
       );
     });
@@ -127,7 +128,7 @@ export class Updates {
       const { nodes } = this.#cluster;
       const older = nodes.filter(({ release }) => release !== NEWER_RELEASE);
       const downMs = this.#random.exponential(RESTART_MEAN_MS);
-      if (this.#random.chance(0.15)) this.#restart(this.#random.pick(nodes), THIS_RELEASE, downMs);
+      if (this.#random.chance(0.15)) this.#restart(this.#random.pick(nodes), OLDER_RELEASE, downMs);
       // A node that is away gets its release when it is back.
       else if (older.length > 0) {
         const node = this.#random.pick(older);

@@ -15,7 +15,6 @@ import { waitFor } from '../../bench/support/wait.js';
 import type * as Client from '../../src/client/index.js';
 import { quoin } from '../cli/memory-io.js';
 import { Fleet, PATIENCE_MS, type QuoinProcess } from '../support/fleet.js';
-import { buildNextRelease } from '../support/next-release.js';
 import { buildProgram } from '../support/program.js';
 import { SteadyClients } from '../support/steady-clients.js';
 
@@ -129,7 +128,7 @@ async function refusalOf(refusing: QuoinProcess): Promise<string> {
 beforeAll(async () => {
   fleet = await Fleet.prepare({ cluster: { raiseLevelAfter: '0s' }, sections: { buckets: BUCKETS } });
   earlier = unpackEarlierRelease(join(fleet.directory, 'earlier'));
-  next = releaseIn(await buildNextRelease());
+  next = releaseIn(ROOT);
   application = await buildProgram(new URL('embedding-application.ts', import.meta.url));
   for (const { id } of fleet.nodes) start(id, earlier);
   await fleet.untilReady();
