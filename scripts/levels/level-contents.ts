@@ -51,6 +51,12 @@ export function readSources(): Map<string, string> {
   return new Map(files.map((file) => [relative(ROOT, file), readFileSync(file, 'utf8')]));
 }
 
+function isInList(node: ts.Node): boolean {
+  const isList = (outer: ts.Node): boolean =>
+    ts.isCallExpression(outer) && /^(listOf|restOf)$/.test(outer.expression.getText());
+  return ts.findAncestor(node, isList) !== undefined;
+}
+
 /** The lines of one source file. */
 class FileContents {
   readonly lines: string[] = [];
@@ -71,9 +77,16 @@ class FileContents {
     const alternatives = ts.isUnionTypeNode(node.parent) ? node.parent.types : undefined;
     const before = alternatives?.findLast(({ end }) => end <= node.pos)?.end ?? alternatives?.pos ?? node.pos;
     const comments = ts.isUnionTypeNode(node) ? '' : this.#file.text.slice(before, node.getStart());
-    const value = ts.isPropertyAssignment(node) ? node.initializer.getText() : '';
-    const [, level = FIRST_LEVEL] = /@level (\d+)/.exec(comments) ?? /^fromLevel\((\d+)/.exec(value) ?? [];
-    return Number(level) > this.#level;
+    return Number(/@level (\d+)/.exec(comments)?.[1] ?? FIRST_LEVEL) > this.#level;
+  }
+
+  /** A comment can hold back a variant, which is not sent yet. A field is written at every level unless it is `fromLevel`. */
+  #isLaterInTable(node: ts.Node): boolean {
+    if (!ts.isPropertyAssignment(node)) return !ts.isShorthandPropertyAssignment(node) && this.#isLater(node);
+    if (ts.isArrayLiteralExpression(node.initializer)) return this.#isLater(node);
+    const level = Number(/^fromLevel\((\d+)/.exec(node.initializer.getText())?.[1] ?? FIRST_LEVEL);
+    const next = node.parent.properties[node.parent.properties.indexOf(node) + 1];
+    return level > this.#level && !isInList(node) && (next === undefined || this.#isLaterInTable(next));
   }
 
   #visit(node: ts.Node): void {
@@ -101,7 +114,7 @@ class FileContents {
   /** An expression without its layout, its functions and the texts of its errors. */
   #shapeOf(node: ts.Node): string {
     const all = (nodes: readonly ts.Node[]): string =>
-      nodes.flatMap((one) => (this.#isLater(one) ? [] : this.#shapeOf(one))).join(', ');
+      nodes.flatMap((one) => (this.#isLaterInTable(one) ? [] : this.#shapeOf(one))).join(', ');
     if (ts.isCallExpression(node)) {
       const name = node.expression.getText().replace(/\s+/g, '');
       return `${name}(${all(name === 'checked' ? node.arguments.slice(0, 1) : node.arguments)})`;

@@ -21,9 +21,17 @@ import { FIRST_LEVEL } from './levels.js';
 export interface Codec<Value> {
   /** No value takes fewer bytes. */
   readonly leastBytes: number;
+  /** The reader finds the end of the value by the end of the bytes (`rest`, `restOf`, `fromLevel`), so nothing may follow it. */
+  readonly isOpenEnded?: boolean;
   readonly write: (writer: ByteWriter, value: Value) => void;
   readonly read: (reader: ByteReader) => Value;
 }
+
+type CodecTraits = Pick<Codec<never>, 'leastBytes' | 'isOpenEnded'>;
+
+/** The codecs that `fromLevel` and `always` have made. */
+const FIELD_LEVELS = new WeakMap<CodecTraits, number>();
+const CONSTANT_FIELDS = new WeakSet<CodecTraits>();
 
 /** A codec for each field, in the order of the bytes. */
 export type Fields<Message> = { readonly [Name in keyof Message]-?: Codec<Message[Name]> };
@@ -92,6 +100,7 @@ export const buffer: Codec<Buffer> = {
 /** All bytes that are left, without a length; a view of the input when read. */
 export const rest: Codec<Buffer> = {
   leastBytes: 0,
+  isOpenEnded: true,
   write: (writer, value) => writer.raw(value),
   read: (reader) => reader.raw(reader.remainingBytes),
 };
@@ -109,7 +118,9 @@ export const flag: Codec<boolean> = {
 
 /** A field that has the same value in every message of its kind, and takes no bytes. */
 export function always<Value>(value: Value): Codec<Value> {
-  return { leastBytes: 0, write: () => undefined, read: () => value };
+  const field: Codec<Value> = { leastBytes: 0, write: () => undefined, read: () => value };
+  CONSTANT_FIELDS.add(field);
+  return field;
 }
 
 /** Refuses values that no writer gives. */
@@ -135,7 +146,7 @@ export function mapped<Value, Sent>(
   fromSent: (sent: Sent) => Value,
 ): Codec<Value> {
   return {
-    leastBytes: codec.leastBytes,
+    ...codec,
     write: (writer, value) => codec.write(writer, toSent(value)),
     read: (reader) => fromSent(codec.read(reader)),
   };
@@ -157,6 +168,7 @@ export function oneOf<Name extends string>(names: readonly Name[]): Codec<Name> 
 /** A flag, then the value where there is one. */
 export function optional<Value>(codec: Codec<Value>): Codec<Value | undefined> {
   return {
+    ...codec,
     leastBytes: 1,
     write(writer, value) {
       flag.write(writer, value !== undefined);
@@ -168,22 +180,53 @@ export function optional<Value>(codec: Codec<Value>): Codec<Value | undefined> {
 
 /**
  * A field that a later level has added. It is left out below that level, and undefined for a reader that finds no more bytes. So it
- * must stand at the end of its message, and only the last such field may be undefined when it is written.
+ * must stand at the end of its message, and only the last such field may be undefined when it is written. Tables and lists throw when
+ * they are defined with such a field anywhere else.
  */
 export function fromLevel<Value>(level: number, codec: Codec<Value>): Codec<Value | undefined> {
-  return {
+  const field: Codec<Value | undefined> = {
     leastBytes: 0,
+    isOpenEnded: true,
     write(writer, value) {
       if (writer.level >= level && value !== undefined) codec.write(writer, value);
     },
     read: (reader) => (reader.remainingBytes === 0 ? undefined : codec.read(reader)),
   };
+  FIELD_LEVELS.set(field, level);
+  return field;
+}
+
+/**
+ * Checks codecs whose bytes follow each other, and returns whether the last one is open-ended. At every level the fields that
+ * are left out must be the last ones, or a reader would take the bytes of another field for them.
+ */
+function checkSequence(codecs: readonly CodecTraits[]): boolean {
+  let previous: CodecTraits | undefined;
+  for (const codec of codecs) {
+    // The tag of a variant is such a field.
+    if (CONSTANT_FIELDS.has(codec)) continue;
+    if (previous?.isOpenEnded === true) {
+      const isInOrder =
+        (FIELD_LEVELS.get(previous) ?? Number.POSITIVE_INFINITY) <= (FIELD_LEVELS.get(codec) ?? 0);
+      invariant(
+        isInOrder,
+        'an open-ended field is the last one, or a fromLevel field before those of later levels',
+      );
+    }
+    previous = codec;
+  }
+  return previous?.isOpenEnded === true;
+}
+
+function checkListItem({ leastBytes, isOpenEnded }: CodecTraits): void {
+  invariant(leastBytes > 0, 'the items of a list take no bytes');
+  invariant(isOpenEnded !== true, 'the items of a list are not open-ended');
 }
 
 /** A count, then the items. */
 export function listOf<Item>(item: Codec<Item>): Codec<readonly Item[]> {
   const { leastBytes } = item;
-  invariant(leastBytes > 0, 'the items of a list take no bytes');
+  checkListItem(item);
   return {
     leastBytes: 1,
     write(writer, items) {
@@ -203,9 +246,10 @@ export function listOf<Item>(item: Codec<Item>): Codec<readonly Item[]> {
 
 /** Items without a count, up to the end of the bytes. */
 export function restOf<Item>(item: Codec<Item>): Codec<readonly Item[]> {
-  invariant(item.leastBytes > 0, 'the items of a list take no bytes');
+  checkListItem(item);
   return {
     leastBytes: 0,
+    isOpenEnded: true,
     write(writer, items) {
       for (const each of items) item.write(writer, each);
     },
@@ -223,6 +267,7 @@ export function pair<First, Second>(
 ): Codec<readonly [First, Second]> {
   return {
     leastBytes: first.leastBytes + second.leastBytes,
+    isOpenEnded: checkSequence([first, second]),
     write(writer, [one, other]) {
       first.write(writer, one);
       second.write(writer, other);
@@ -236,6 +281,7 @@ export function record<Message extends object>(fields: NoInfer<Fields<Message>>)
   const codecs = names.map((name) => fields[name]);
   return {
     leastBytes: codecs.reduce((sum, { leastBytes }) => sum + leastBytes, 0),
+    isOpenEnded: checkSequence(codecs),
     write(writer, message) {
       for (let i = 0; i < names.length; i++) codecs[i]!.write(writer, message[names[i]!]);
     },
@@ -275,6 +321,7 @@ export function variants<Message extends object, Tag extends keyof Message>(
   }
   return {
     leastBytes,
+    isOpenEnded: byNumber.some(({ isOpenEnded }) => isOpenEnded === true),
     write(writer, message) {
       const [number, codec] = byKind.get(message[tag])!;
       writer.u8(number);

@@ -2,7 +2,22 @@
 import { Readable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/bytes.js';
-import { type Codec, decode, encode, fromLevel, record, text, varint } from '../../src/base/codec.js';
+import {
+  type Codec,
+  decode,
+  encode,
+  fromLevel,
+  listOf,
+  mapped,
+  optional,
+  pair,
+  record,
+  rest,
+  restOf,
+  text,
+  variants,
+  varint,
+} from '../../src/base/codec.js';
 import { HIGHEST_LEVEL, type Release, THIS_RELEASE } from '../../src/base/levels.js';
 import { NodeLevel } from '../../src/base/node-level.js';
 import { firstMap } from '../../src/cluster/formation.js';
@@ -29,6 +44,38 @@ test('a field of a later level is left out until then, and a reader does without
   expect(decode(older, encode(newer, message, 1))).toEqual({ id: 7 });
   expect(decode(newer, encode(older, message))).toEqual({ id: 7, note: undefined });
   expect(decode(newer, encode(newer, message, 2))).toEqual(message);
+});
+
+describe('a field of a later level', () => {
+  type Table = Record<string, unknown>;
+  const table = (fields: Record<string, object>): Codec<Table> => record<Table>(fields as never);
+  const extended = table({ id: varint, note: fromLevel(2, text) });
+  const same = (value: Table): Table => value;
+  const variant = variants<{ kind: 'a'; note: string | undefined }, 'kind'>('kind', {
+    a: [1, { note: fromLevel(2, text) }],
+  });
+
+  test.each<[string, () => unknown]>([
+    ['in the middle of a table', () => table({ note: fromLevel(2, text), id: varint })],
+    ['before a field of a lower level', () => table({ a: fromLevel(3, text), b: fromLevel(2, text) })],
+    ['behind a field that takes all bytes', () => table({ json: rest, note: fromLevel(2, text) })],
+    ['in a table before another field', () => table({ inner: extended, id: varint })],
+    ['in a table before a later field', () => table({ inner: extended, more: fromLevel(2, text) })],
+    ['in the items of a list', () => listOf(extended)],
+    ['in the items of a list without a count', () => restOf(extended)],
+    ['in an optional item', () => listOf(optional(extended))],
+    ['in a mapped item', () => listOf(mapped(extended, same, same))],
+    ['in a variant that is an item', () => listOf(variant)],
+    ['in the first half of a pair', () => pair(extended, varint)],
+  ])('is rejected %s', (_where, define) => {
+    expect(define).toThrow(/open-ended/);
+  });
+
+  test('can follow another one, and can end a nested table', () => {
+    const codec = table({ id: varint, inner: table({ a: fromLevel(2, text), b: fromLevel(3, text) }) });
+    const bytes = encode(codec, { id: 1, inner: { a: 'a', b: 'b' } }, 2);
+    expect(decode(codec, bytes)).toEqual({ id: 1, inner: { a: 'a', b: undefined } });
+  });
 });
 
 test('a frame names its level, and messages of unknown kinds in it are skipped', () => {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { contentsOf, differencesFrom, RECORDS, readSources } from '../../scripts/levels/level-contents.js';
 import { FIRST_LEVEL, HIGHEST_LEVEL, LOWEST_LEVEL } from '../../src/base/levels.js';
+import { COMPILED } from '../support/compiled-sources.js';
 
 const RELEASED = readdirSync(RECORDS).flatMap(
   (name) => /^level-(\d+)\.txt$/.exec(name)?.slice(1).map(Number) ?? [],
@@ -79,4 +80,28 @@ test.each([
   expect(changesBy(forgotten, 1)).not.toEqual([]);
   expect(changesBy(behind, 1)).toEqual([]);
   expect(changesBy(behind, 2)).not.toEqual([]);
+});
+
+test.each([
+  [
+    'in the middle of a table',
+    'record({ a: u8, more: fromLevel(2, u8), b: u8 })',
+    'record({ a: u8, b: u8 })',
+  ],
+  ['in a list', 'listOf(record({ a: u8, more: fromLevel(2, u8) }))', 'listOf(record({ a: u8 }))'],
+  ['with only a comment', 'record({ a: u8, /** @level 2 */ more: u8 })', 'record({ a: u8 })'],
+])('a later field %s changes level 1', (_where, changed, released) => {
+  const describeTable = (table: string): string[] =>
+    contentsOf(
+      1,
+      new Map([[TABLE, `import { listOf, record } from '../base/codec.js';\nconst x = ${table};`]]),
+    );
+  expect(differencesFrom(describeTable(released), describeTable(changed))).not.toEqual([]);
+});
+
+// A table can be nested in one of another file, which only the check in `base/codec.ts` sees.
+test('all tables can be defined', async () => {
+  const paths = [...SOURCES].filter(([, text]) => text.includes('base/codec.js')).map(([path]) => path);
+  expect(paths).toContain(TABLE);
+  for (const path of paths) await import(join(COMPILED, path.replace(/\.ts$/, '.js')));
 });
