@@ -19,10 +19,10 @@ import { firstTokenOfSlot, slotOfToken, TOKEN_END } from '../base/slots.js';
 import { LOST_VERSION, RecordDamaged, startOfLostRange } from '../engine/damage.js';
 import type { Engine, EngineRecord } from '../engine/types.js';
 import type { ElementSpace } from './collections/element-space.js';
-import { headIn, isMarked, piecesIn, storedString } from './collections/stored-value.js';
+import { headIn, isMarked, storedString } from './collections/stored-value.js';
 import type { KeySpace, KeyUse, KeyVisitor } from './command.js';
 import type { ChangeFeed } from './feed/change-feed.js';
-import type { ChangeType } from './feed/change-history.js';
+import type { Change, ChangeType } from './feed/change-history.js';
 import type { Cutting } from './pieces/pieced-call.js';
 import { PiecedString, shownUnder, stringUnder } from './pieces/pieced-string.js';
 import type { RecordCopies } from './record-copies.js';
@@ -166,8 +166,6 @@ export class BucketKeySpace implements KeySpace {
   putBack(key: Buffer, record: EngineRecord | undefined): void {
     if (record === undefined) this.uninstall(key);
     else this.install(key, record.value, record.version, record.expiresAtMs);
-    // Its change has been noted.
-    this.#feed.cleared(this.bucket.id);
   }
 
   /** Sets a key's token when the caller knows it; to be called after `prepare`. */
@@ -232,14 +230,7 @@ export class BucketKeySpace implements KeySpace {
 
   putStored(key: Buffer, stored: Buffer, expiresAtMs: number): void {
     this.install(key, stored, this.version, expiresAtMs);
-    if (this.#feed.isKept) this.#notePut(key, stored, expiresAtMs);
-  }
-
-  #notePut(key: Buffer, stored: Buffer, expiresAtMs: number): void {
-    // Pieces are read only for a bucket that is watched itself.
-    if (piecesIn(stored) !== undefined && !this.#feed.keeps(this.bucket.id)) return;
-    const shown = shownUnder(this, key, { value: stored, version: this.version });
-    this.#noteChange('put', this.tokenOf(key), key, shown, expiresAtMs);
+    if (this.#feed.isKept) this.#noteChange('put', this.tokenOf(key), key, stored, expiresAtMs);
   }
 
   /** Returns whether the present command has left a key with this stored value. It does not count as a use. */
@@ -270,10 +261,20 @@ export class BucketKeySpace implements KeySpace {
     if (head !== undefined) this.openElements().renamed(slotOfToken(token), head.id, newKey);
   }
 
-  /** Notes a change for clients that watch the bucket. */
-  #noteChange(type: ChangeType, token: number, key: Buffer, value = NO_BYTES, expiresAtMs = 0): void {
+  /** Notes a change for clients that watch the bucket. A change that may still be undone is held back. */
+  #noteChange(type: ChangeType, token: number, key: Buffer, stored = NO_BYTES, expiresAtMs = 0): void {
+    if (!this.#feed.keeps(this.bucket.id)) return;
     const { version, commandId } = this;
-    this.#feed.note(this.bucket.id, { type, token, key, value, version, expiresAtMs, commandId });
+    // The caller may reuse its buffers.
+    const value = Buffer.from(stored);
+    const change = { type, token, key: Buffer.from(key), value, version, expiresAtMs, commandId };
+    if (this.undo === undefined) this.publish(change);
+    else this.undo.hold(this, change);
+  }
+
+  /** Passes a final change to the feed. Its value is in stored form; no script may pay for reading its chunks. */
+  publish(change: Change): void {
+    this.#feed.note(this.bucket.id, change, () => shownUnder(this, change.key, change));
   }
 
   /** Writes a record of a snapshot, with its version. */
@@ -319,7 +320,10 @@ export class BucketKeySpace implements KeySpace {
     if (this.engine.damage.find(token, key)?.isLost !== true) return false;
     this.#noteRemoved(token, this.version);
     this.engine.remove(token, key);
-    if (this.#feed.isKept) this.#noteChange('delete', token, key);
+    // This removal is never undone, so its change is not held back.
+    const undo = this.keepUndo(undefined);
+    this.#noteChange('delete', token, key);
+    this.keepUndo(undo);
     return true;
   }
 

@@ -1,14 +1,18 @@
 /**
  * What a command, or all commands of a script, have replaced so far. They change the store at once; when they cannot go on, the store gets
  * back what it had. It is kept for scripts and their transactions, and where records are damaged: elsewhere a command throws only before its first change.
+ *
+ * Watchers see nothing of an undo: the list holds changes back until the outermost call has succeeded, and no script pays for publishing them.
  */
 import type { EngineRecord } from '../engine/types.js';
 import type { KeySpace } from './command.js';
+import type { Change } from './feed/change-history.js';
 import type { Spend } from './scripts/script-replies.js';
 
 /** A key space, which gets back a record; undefined: there was none. */
 interface Changed {
   putBack(key: Buffer, record: EngineRecord | undefined): void;
+  publish(change: Change): void;
 }
 
 interface Replaced {
@@ -21,6 +25,8 @@ export class UndoList {
   /** Called with the bytes that commands read and write: a script pays for them. */
   readonly spend: Spend;
   readonly #replaced: Replaced[] = [];
+  /** The last change of each key, which is the only one that watchers get. Only one key space of a list has watchers. */
+  #held: Map<string, { readonly keyspace: Changed; readonly change: Change }> | undefined;
 
   constructor(spend: Spend) {
     this.spend = spend;
@@ -30,9 +36,19 @@ export class UndoList {
     this.#replaced.push({ keyspace, key, record });
   }
 
+  hold(keyspace: Changed, change: Change): void {
+    this.#held ??= new Map();
+    this.#held.set(change.key.toString('latin1'), { keyspace, change });
+  }
+
   /** Takes over what a part of its work has replaced. */
   include(part: UndoList): void {
     for (const replaced of part.#replaced) this.#replaced.push(replaced);
+    for (const { keyspace, change } of part.#held?.values() ?? []) this.hold(keyspace, change);
+  }
+
+  commit(): void {
+    for (const { keyspace, change } of this.#held?.values() ?? []) keyspace.publish(change);
   }
 
   revert(): void {
@@ -55,8 +71,9 @@ export function allOrNothing<Result>(keyspace: KeySpace, spend: Spend, run: () =
   } finally {
     // What is put back must not enter a list.
     keyspace.keepUndo?.(undefined);
-    if (isDone) outer?.include(undo);
-    else undo.revert();
+    if (!isDone) undo.revert();
+    else if (outer === undefined) undo.commit();
+    else outer.include(undo);
     if (outer !== undefined) keyspace.keepUndo?.(outer);
   }
 }

@@ -247,3 +247,57 @@ test('requests of a finished write that come again change nothing', () => {
   machine.expire();
   expect(plain(machine.run('GET', '{k}a'))).toBe(LONG);
 });
+
+describe('watchers and scripts', () => {
+  const ENDLESS = "redis.call('SET', KEYS[1], 'undone') while true do end";
+
+  /** Starts to watch, and returns a function that lists the changes since then. */
+  function watch({ machine: { feed } }: TestMachine): () => unknown {
+    feed.noteTerm(1);
+    feed.keep(0, 0);
+    const { position } = feed.end();
+    return () => {
+      const read = feed.read(0, position, Number.POSITIVE_INFINITY);
+      return typeof read === 'string' ? read : read.changes.map(({ key, value }) => `${key}=${value}`);
+    };
+  }
+
+  function run(store: PiecedMachine, [name, ...words]: Word[]): unknown {
+    return plain(store.run(String(name), ...words));
+  }
+
+  test.each([
+    ['a script', script(ENDLESS, '{k}b')],
+    ['a transaction', transaction(['set', '{k}c', 'undone'], script(ENDLESS, '{k}b'))],
+    [
+      'a transaction with a finished script',
+      transaction(script("redis.call('DEL', KEYS[1])", '{k}a'), script(ENDLESS, '{k}b')),
+    ],
+  ])('a watcher sees nothing of %s that is undone', (_what, words) => {
+    const store = new PiecedMachine();
+    const changes = watch(store);
+    store.run('set', '{k}a', 'before');
+    store.write(command(String(words[0])), words.slice(1).map(bytes));
+    store.run('set', '{k}a', 'after');
+    expect(changes()).toEqual(['{k}a=before', '{k}a=after']);
+  });
+
+  test('a watcher gets the last value that a script has given to each key', () => {
+    const store = new PiecedMachine();
+    store.run('set', '{k}a', LONG);
+    const changes = watch(store);
+    const text = "redis.call('APPEND', KEYS[1], '!') redis.call('RENAME', KEYS[1], '{k}b')";
+    run(store, script(`${text} redis.call('SET', KEYS[1], 'new')`, '{k}a'));
+    expect(changes()).toEqual(['{k}a=new', `{k}b=${LONG}!`]);
+  });
+
+  test('a script does not pay for the values that watchers get', () => {
+    const replies = [false, true].map((isWatched) => {
+      const store = new PiecedMachine();
+      store.run('set', '{k}a', 'x'.repeat(16_000));
+      if (isWatched) watch(store);
+      return run(store, script("for i=1,1500 do redis.call('SETBIT', KEYS[1], i, 1) end return 1", '{k}a'));
+    });
+    expect(replies).toEqual([1, 1]);
+  });
+});

@@ -16,6 +16,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { LIMITS } from '../../base/limits.js';
+import { RecordDamaged } from '../../engine/damage.js';
 import type { BucketDescription } from '../types.js';
 import { type Change, ChangeHistory } from './change-history.js';
 import type { StoredHistories } from './stored-histories.js';
@@ -106,17 +107,25 @@ export class ChangeFeed {
     return this.#histories.has(bucketId) || this.#stored.has(bucketId);
   }
 
-  /** Copies the key and the value of a change, whose bytes may be used again. */
-  note(bucketId: number, change: Change): void {
+  /** Takes ownership of a change. `readValue` returns the value of a put as watchers see it. */
+  note(bucketId: number, change: Change, readValue = () => change.value): void {
     const history = this.#histories.get(bucketId);
     const stored = this.#stored.get(bucketId);
     // Commands of earlier entries may be carried out late, in slots that were missing.
     const isWatched = history !== undefined && change.version > history.since;
     const isStored = stored !== undefined && change.version > stored.since;
     if (!isWatched && !isStored) return;
-    const copy = { ...change, key: Buffer.from(change.key), value: Buffer.from(change.value) };
-    if (isWatched) history.add(copy, this.#shareBytes);
-    if (isStored) stored.add(copy);
+    let shown = change;
+    try {
+      if (change.type === 'put') shown = { ...change, value: readValue() };
+    } catch (error) {
+      if (!(error instanceof RecordDamaged)) throw error;
+      // The outcome of a command must not depend on watchers, so only the history pays for a damaged chunk.
+      this.cleared(bucketId);
+      return;
+    }
+    if (isWatched) history.add(shown, this.#shareBytes);
+    if (isStored) stored.add(shown);
   }
 
   get #shareBytes(): number {
