@@ -1,28 +1,32 @@
 /**
- * Four projects in one run. First `fast` and `simulated`: everything in the test's own process, as many files at once as there are processors.
- * Then `process`: real nodes, killed and paused, some more files at a time, since they wait much. Last `process-alone`: the same for files that
- * promise that a leader stays, and so have the machine to themselves.
+ * One project for each tier (`test/tiers.ts`) and kind of test. In-process files run first, one for each processor. Files with real
+ * nodes follow, three at a time, because they mostly wait. The serial files run last.
  */
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { COMPILED } from './test/support/compiled-sources.js';
-import { IS_CAMPAIGN } from './test/support/effort.js';
 import { SlowestFiles } from './test/support/slowest-files.js';
+import { FULL_IN_PROCESS_FILES, QUICK_PROCESS_FILES, SERIAL_PROCESS_FILES } from './test/tiers.js';
 
 /** Tests use the sources as `compiled-sources.ts` has compiled them. */
 const resolve = { alias: [{ find: /^(\.\.\/)+(?=(src|sim)\/)/, replacement: `${COMPILED}/` }] };
+
+/** Deadlines detect hangs, so they leave room for a machine that is many times slower than usual. */
+const HANG_TIMEOUT_MS = 300_000;
 
 const SHARED = {
   // Files share processes: loading the same modules for each again would take minutes.
   isolate: false,
   execArgv: ['--enable-source-maps'],
+  testTimeout: HANG_TIMEOUT_MS,
+  hookTimeout: HANG_TIMEOUT_MS,
+  expect: { poll: { timeout: 60_000 } },
 };
 
-const FAST = {
+const IN_PROCESS = {
   ...SHARED,
-  testTimeout: 60_000,
-  setupFiles: ['test/support/quick-equality.ts'],
+  setupFiles: ['test/support/processor-time.ts', 'test/support/quick-equality.ts'],
   maxWorkers: availableParallelism(),
   sequence: { groupOrder: 0 },
 };
@@ -30,57 +34,51 @@ const FAST = {
 const PROCESS = {
   ...SHARED,
   globalSetup: ['scripts/prepare-tests.mjs'],
-  // A process may be slow to start where much else is going on.
-  testTimeout: 120_000,
-  hookTimeout: 120_000,
+  setupFiles: ['test/support/processor-time.ts'],
+  maxWorkers: 3,
+  sequence: { groupOrder: 1 },
 };
 
-const processTests = (...names: readonly string[]): string[] =>
-  names.map((name) => `test/process/${name}.test.ts`);
+const PROJECTS = [
+  {
+    ...IN_PROCESS,
+    name: 'quick:in-process',
+    include: ['test/**/*.test.ts'],
+    exclude: ['test/process/**', '**/node_modules/**', ...FULL_IN_PROCESS_FILES],
+  },
+  { ...PROCESS, name: 'quick:process', include: QUICK_PROCESS_FILES },
+  { ...IN_PROCESS, name: 'full:in-process', include: FULL_IN_PROCESS_FILES },
+  {
+    ...PROCESS,
+    name: 'full:process',
+    include: ['test/process/**/*.test.ts'],
+    exclude: [...QUICK_PROCESS_FILES, ...SERIAL_PROCESS_FILES],
+  },
+  {
+    ...PROCESS,
+    name: 'full:process-serial',
+    include: SERIAL_PROCESS_FILES,
+    maxWorkers: 1,
+    sequence: { groupOrder: 2 },
+  },
+];
 
-const ALONE = processTests('large-values', 'steady-leaders');
+const LONG = /\/test\/(sim|process\/(churn|damage|documented-examples|hosts|large-slot|released-data|stop))/;
+const LISTED = [...QUICK_PROCESS_FILES, ...FULL_IN_PROCESS_FILES];
 
-/**
- * Long runs for `npm run campaign`, which sets `QUOIN_EFFORT`. What they promise has quicker tests too: in the simulator, in
- * `test/server`, `test/deploy` and `test/store/slot-stream.test.ts`, and in the process tests `install`, `large-values`, `proxy` and `update`.
- */
-const CAMPAIGN = IS_CAMPAIGN
-  ? []
-  : [
-      ...processTests(
-        'addresses',
-        'churn',
-        'clocks',
-        'configured-anew',
-        'damage',
-        'full-disk',
-        'growing',
-        'hanging-disk',
-        'hosts',
-        'install-from-git',
-        'large-reads',
-        'large-slot',
-        'log-nodes',
-        'lost-promises',
-        'manifests',
-        'memory-system',
-        'next-release',
-        'pause',
-        'reused-id',
-        'secure-shards',
-      ),
-      ...['log-mutations', 'replacements', 'side-by-side', 'without-bugs'].map(
-        (name) => `test/sim/${name}.test.ts`,
-      ),
-    ];
+function rank({ moduleId }: TestSpecification): number {
+  const position = LISTED.findIndex((path) => moduleId.endsWith(`/${path}`));
+  if (position >= 0) return position;
+  return LISTED.length + (LONG.test(moduleId) ? 0 : 1);
+}
 
-const LONG = /\/test\/(sim|process\/(crash|documented-examples|install|released-data|stop))/;
-
-/** What takes longest begins first: begun last, it would keep a processor waiting. The size of a file, which counts else, says little of that. */
+/** Starts long files first, so that no processor idles at the end. The default order, by file size, predicts durations badly. */
 class LongFilesFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const isShort = ({ moduleId }: TestSpecification): number => (LONG.test(moduleId) ? 0 : 1);
-    return (await super.sort(files)).sort((one, other) => isShort(one) - isShort(other));
+    // A worker is reused only for files of one project, so projects must not interleave.
+    return (await super.sort(files)).sort(
+      (one, other) => one.project.name.localeCompare(other.project.name) || rank(one) - rank(other),
+    );
   }
 }
 
@@ -91,46 +89,6 @@ export default defineConfig({
     reporters: ['default', new SlowestFiles()],
     // A hung test must end the run with its name, not the run's own time limit without one.
     teardownTimeout: 10_000,
-    projects: [
-      {
-        resolve,
-        test: {
-          ...FAST,
-          name: 'fast',
-          include: ['test/**/*.test.ts'],
-          exclude: ['test/process/**', 'test/sim/**', '**/node_modules/**'],
-        },
-      },
-      {
-        resolve,
-        test: {
-          ...FAST,
-          name: 'simulated',
-          include: ['test/sim/**/*.test.ts'],
-          exclude: CAMPAIGN,
-        },
-      },
-      {
-        resolve,
-        test: {
-          ...PROCESS,
-          name: 'process',
-          include: ['test/process/**/*.test.ts'],
-          exclude: [...ALONE, ...CAMPAIGN],
-          maxWorkers: 3,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        resolve,
-        test: {
-          ...PROCESS,
-          name: 'process-alone',
-          include: ALONE,
-          fileParallelism: false,
-          sequence: { groupOrder: 2 },
-        },
-      },
-    ],
+    projects: PROJECTS.map((test) => ({ resolve, test })),
   },
 });

@@ -1,7 +1,7 @@
 /**
  * `npm run campaign`: the long proof. The simulator over many seeds; all tests in one process, with thirty times the effort and all variants; then
  * the process tests with many kills and with nodes away for long (`--away`: seconds), bytes changed in all their files (`--damages`) and
- * values of 100 MB (`--large`: megabytes in all), and with a large slot (`--slot`: megabytes). It is the same code that `npm test` runs for a
+ * values of 100 MB (`--large`: megabytes in all), and with a large slot (`--slot`: megabytes). It is the same code that the two tiers run for a
  * short while. Then the process tests run on each version of Node.js that is supported. At last the steps of the Dockerfile are
  * tried (`try-image.mjs`), which needs root.
  *
@@ -11,7 +11,7 @@
  */
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ensureBuilt, ensureInstalled, ROOT, runScript, SetupError } from './ensure.mjs';
+import { ensureBuilt, ensureInstalled, ensureTestPackages, ROOT, runScript, SetupError } from './ensure.mjs';
 import { nodeOfVersion, TESTED_VERSIONS } from './node-versions.mjs';
 import { runChild } from './run-child.mjs';
 
@@ -43,6 +43,7 @@ await runScript(async () => {
   const { seeds, steps, kills, away, damages, large, slot, seed } = readOptions();
   await ensureInstalled();
   await ensureBuilt();
+  ensureTestPackages();
   const simulation = await runChild(process.execPath, [
     join(ROOT, 'scripts', 'run.mjs'),
     'sim',
@@ -60,11 +61,11 @@ await runScript(async () => {
     runner,
     'run',
     '--testTimeout=3600000',
-    ...['--project', 'fast', '--project', 'simulated'],
+    '--project=*:in-process',
   ]);
-  const processTests = [runner, 'run', '--project', 'process*'];
+  const processTests = [runner, 'run', '--project=*:process*'];
   const processes = await runChild(process.execPath, processTests);
-  // As much as `npm test` does, on each version.
+  // Each version runs the tests at their usual size.
   for (const name of Object.keys(process.env)) if (/^QUOIN_/.test(name)) delete process.env[name];
   let versions = 0;
   for (const version of TESTED_VERSIONS) {

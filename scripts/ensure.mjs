@@ -250,6 +250,7 @@ const DEBIAN_PACKAGES = {
   debootstrap: () => commandExists('debootstrap'),
   iproute2: () => commandExists('ip'),
   systemd: () => commandExists('systemd-analyze'),
+  git: () => commandExists('git'),
 };
 
 /** The packages among `names` that are not there. */
@@ -287,4 +288,25 @@ export function ensurePackages(names, options) {
   throw new SetupError(
     `missing Debian packages: ${missing.join(' ')}; install them with: sudo apt-get install ${missing.join(' ')}`,
   );
+}
+
+/** Real clients, a browser among them, a Redis to compare replies with, a word list, and the tools that tests run. */
+const TEST_PACKAGES = [
+  'redis-tools',
+  'redis-server',
+  'wamerican',
+  'curl',
+  'openssl',
+  'python3-grpcio',
+  'protobuf-compiler-grpc',
+  'prometheus',
+  'systemd',
+  'chromium',
+  'iproute2',
+  'git',
+];
+
+/** Installs the Debian packages that the tests of both tiers and the campaign need. */
+export function ensureTestPackages() {
+  ensurePackages(TEST_PACKAGES);
 }

@@ -1,29 +1,39 @@
 /**
- * `npm test`: installs and builds what is missing, Debian packages that tests need among it, then runs every test. Arguments
- * go to the test runner (`npm test -- test/base`).
+ * `npm test` (`quick`) and `npm run test:full` (`full`): installs and builds what is missing, then runs one tier of the tests
+ * (`test/tiers.ts`). Further arguments go to the test runner. Paths select files of both tiers: `npm test -- test/base`.
  */
 import { join } from 'node:path';
-import { ensureBuilt, ensureInstalled, ensurePackages, ROOT, runScript } from './ensure.mjs';
+import { ensureBuilt, ensureInstalled, ensureTestPackages, ROOT, runScript, SetupError } from './ensure.mjs';
+import { readProcessorSeconds } from './processor-time.mjs';
 import { runChild } from './run-child.mjs';
 
-/** Real clients, a browser among them, a peer to compare answers with, and a real word list. */
-const TEST_PACKAGES = [
-  'redis-tools',
-  'redis-server',
-  'wamerican',
-  'curl',
-  'openssl',
-  'python3-grpcio',
-  'protobuf-compiler-grpc',
-  'prometheus',
-  'systemd',
-  'chromium',
-];
+const TIERS = ['quick', 'full'];
+
+/** Returns whether the arguments select files themselves, by path or by project. */
+async function selectsFiles(args) {
+  // The runner may have been installed only a moment ago.
+  const { parseCLI } = await import('vitest/node');
+  const { filter, options } = parseCLI(['vitest', 'run', ...args]);
+  return filter.length > 0 || options.project !== undefined;
+}
+
+function printTimes() {
+  const seconds = readProcessorSeconds();
+  const processor = seconds === undefined ? 'unknown on this system' : `${seconds.toFixed(0)} s`;
+  process.stdout.write(
+    `Processor time, child processes included: ${processor} (elapsed: ${process.uptime().toFixed(0)} s)\n`,
+  );
+}
 
 await runScript(async () => {
+  const [tier, ...args] = process.argv.slice(2);
+  if (!TIERS.includes(tier)) throw new SetupError(`the first argument must be ${TIERS.join(' or ')}`);
   await ensureInstalled();
   await ensureBuilt();
-  ensurePackages(TEST_PACKAGES);
+  ensureTestPackages();
+  const projects = (await selectsFiles(args)) ? [] : [`--project=${tier}:*`];
   const runner = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
-  return await runChild(process.execPath, [runner, 'run', ...process.argv.slice(2)]);
+  const code = await runChild(process.execPath, [runner, 'run', ...projects, ...args]);
+  printTimes();
+  return code;
 });

@@ -1,0 +1,46 @@
+/** CI runs every test file of the repository exactly once. */
+import { execFile } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { expect, test } from 'vitest';
+import { FULL_IN_PROCESS_FILES, QUICK_PROCESS_FILES, SERIAL_PROCESS_FILES } from '../tiers.js';
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const TEST_FILE = /\.(test|spec)\.[cm]?[jt]sx?$/;
+const GENERATED_FOLDERS = new Set(['.git', 'dist', 'node_modules']);
+
+function findTestFiles(folder = ''): string[] {
+  return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = join(folder, entry.name);
+    if (entry.isDirectory()) return GENERATED_FOLDERS.has(entry.name) ? [] : findTestFiles(path);
+    return TEST_FILE.test(entry.name) ? [path] : [];
+  });
+}
+
+/** Asks the test runner itself which files the two tiers have. A file in two projects is listed twice. */
+async function listTierFiles(): Promise<string[]> {
+  const runner = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
+  const args = [runner, 'list', '--filesOnly', '--project=quick:*', '--project=full:*', '--json'];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT });
+  return (JSON.parse(stdout) as { file: string }[]).map(({ file }) => relative(ROOT, file));
+}
+
+test('every test file is in exactly one tier', async () => {
+  expect((await listTierFiles()).sort()).toEqual(findTestFiles().sort());
+});
+
+test('the lists of the tiers name only files that exist', () => {
+  const files = findTestFiles();
+  const listed = [...QUICK_PROCESS_FILES, ...FULL_IN_PROCESS_FILES, ...SERIAL_PROCESS_FILES];
+  expect(listed.filter((path) => !files.includes(path))).toEqual([]);
+});
+
+test('CI runs both tiers whole', () => {
+  const lines = readFileSync(join(ROOT, '.ci', 'run'), 'utf8').split('\n');
+  expect(lines).toEqual(expect.arrayContaining(['set -euo pipefail', 'npm test', 'npm run test:full']));
+  expect(JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))).toMatchObject({
+    scripts: { test: 'node scripts/test.mjs quick', 'test:full': 'node scripts/test.mjs full' },
+  });
+});
