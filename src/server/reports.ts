@@ -8,6 +8,7 @@
 import { type Codec, decode, encode, record, rest, varint } from '../base/codec.js';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { deriveRequestIdBase } from '../base/request-ids.js';
 import type { KnownMap } from '../cluster/known-map.js';
 import type { Clock } from '../env/env.js';
 import { MESSAGE, type MessageKind } from '../peers/frame.js';
@@ -26,7 +27,7 @@ const ASK_AGAIN_MS = 500;
 export interface ReportsHost {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly self: NodeId;
-  readonly peers: Pick<PeerHub, 'sendMessage' | 'sendLarge'>;
+  readonly peers: Pick<PeerHub, 'boot' | 'sendMessage' | 'sendLarge'>;
   readonly known: Pick<KnownMap, 'current'>;
   readonly membership: Pick<Membership, 'reachable'>;
   readonly conditions: Pick<Conditions, 'until'>;
@@ -43,10 +44,11 @@ export class Reports implements MessageReceiver {
   readonly #host: ReportsHost;
   /** The answers to each open question, by node. */
   readonly #open = new Map<number, Map<NodeId, string>>();
-  #lastId = 0;
+  #lastId: number;
 
   constructor(host: ReportsHost) {
     this.#host = host;
+    this.#lastId = deriveRequestIdBase(host.peers.boot);
   }
 
   /** Asks all other nodes that can be reached. Resolves to the answers that come in time. Rejects with OVERLOADED. */

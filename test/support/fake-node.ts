@@ -348,7 +348,7 @@ function channelsAlone(node: FakeNode): Channels {
   return new Channels({
     self: node.id,
     clock: new RealClock(),
-    peers: { sendMessage: () => false, sendLarge: () => false, queuedBytes: () => 0 },
+    peers: { boot: '0', sendMessage: () => false, sendLarge: () => false, queuedBytes: () => 0 },
     known: {
       get current() {
         return node.map();
@@ -365,7 +365,7 @@ const reportsAlone = (): Reports =>
   new Reports({
     clock: new RealClock(),
     self: 'n1',
-    peers: { sendMessage: () => false, sendLarge: () => false },
+    peers: { boot: '0', sendMessage: () => false, sendLarge: () => false },
     known: { current: undefined },
     membership: { reachable: () => false },
     conditions: { until: async () => true },

@@ -159,6 +159,7 @@ export class MenciusCore implements LogCore, SharedLog {
     });
     this.#reads = new Reads({
       id,
+      random,
       members: () => this.#instances.order.members,
       send: (to, message) => this.#outbox.send(to, message),
       nextTurn: () => this.#turns.next,

@@ -31,6 +31,7 @@ export interface ReadsHost {
   ) => { readonly index: number; readonly isRevoked: boolean };
   /** The latest decided change of members, as far as this member knows; undefined: the new ones are about to take over. */
   readonly latestChange: () => number | undefined;
+  readonly random: () => number;
   readonly retryMs: number;
   readonly giveUpMs: number;
 }
@@ -55,12 +56,14 @@ export class Reads {
   #informed: { readonly ids: readonly number[]; readonly index: number; readonly latestChange: number }[] =
     [];
   #ready: ReadReady[] = [];
-  #nextRound = 1;
+  /** Starts at a random number, because a reply to a round from before a restart may name an index that is too low. */
+  #nextRound: number;
   /** A read waits until the log is applied up to here. */
   highestIndex = 0;
 
   constructor(host: ReadsHost) {
     this.#host = host;
+    this.#nextRound = Math.floor(host.random() * 2 ** 32);
   }
 
   get hasReady(): boolean {

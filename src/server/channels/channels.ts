@@ -13,6 +13,7 @@
 import { decode, encode } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { deriveRequestIdBase } from '../../base/request-ids.js';
 import type { Timer } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
@@ -33,7 +34,7 @@ const NOTHING = { counts: [], names: [] };
 export interface ChannelsHost extends KeyspaceEventsHost {
   readonly self: NodeId;
   readonly time: Pick<ClusterTime, 'at'>;
-  readonly peers: Pick<PeerHub, 'sendMessage' | 'sendLarge' | 'queuedBytes'>;
+  readonly peers: Pick<PeerHub, 'boot' | 'sendMessage' | 'sendLarge' | 'queuedBytes'>;
   readonly membership: Pick<Membership, 'reachable'>;
   readonly pump: Pick<Pump, 'schedule'>;
 }
@@ -54,13 +55,14 @@ export class Channels implements MessageReceiver {
   readonly #host: ChannelsHost;
   /** By id, the oldest first. */
   readonly #open = new Map<number, OpenQuestion>();
-  #lastId = 0;
+  #lastId: number;
   #deadline: Timer | undefined;
   /** Nodes that have not answered in time, and nothing since. */
   readonly #late = new Set<NodeId>();
 
   constructor(host: ChannelsHost) {
     this.#host = host;
+    this.#lastId = deriveRequestIdBase(host.peers.boot);
     this.events = new KeyspaceEvents(host, this.subscriptions);
   }
 

@@ -4,6 +4,7 @@
  */
 import { type Codec, decode, encode, f64, record, text, varint } from '../../base/codec.js';
 import type { Release } from '../../base/levels.js';
+import { deriveRequestIdBase } from '../../base/request-ids.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { NodeDescription } from '../../cluster/map.js';
 import type { Clock } from '../../env/env.js';
@@ -36,7 +37,7 @@ const ANSWER: Codec<ReleaseReport & { readonly id: number }> = record({
 export interface PeerReleasesParts {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly self: NodeId;
-  readonly peers: Pick<PeerHub, 'sendMessage'>;
+  readonly peers: Pick<PeerHub, 'boot' | 'sendMessage'>;
   readonly known: Pick<KnownMap, 'current'>;
   readonly conditions: Pick<Conditions, 'until'>;
   readonly pump: Pick<Pump, 'schedule'>;
@@ -49,12 +50,13 @@ export class PeerReleases implements MessageReceiver {
   readonly #heard = new Map<NodeId, Release>();
   /** The answers to the latest question. */
   #answers = new Map<NodeId, ReleaseReport>();
-  #lastId = 0;
+  #lastId: number;
   #asking: Promise<ReadonlyMap<NodeId, ReleaseReport>> | undefined;
 
   constructor(parts: PeerReleasesParts, own: { readonly report: ReleaseReport }) {
     this.#parts = parts;
     this.#own = own;
+    this.#lastId = deriveRequestIdBase(parts.peers.boot);
   }
 
   /** The release that a node has named last. Undefined: it has not been heard since this node started. */

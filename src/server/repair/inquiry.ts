@@ -5,6 +5,7 @@
 import { DecodeError } from '../../base/bytes.js';
 import { decode, encode } from '../../base/codec.js';
 import { LIMITS } from '../../base/limits.js';
+import { deriveRequestIdBase } from '../../base/request-ids.js';
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
 import { encodeMap } from '../../cluster/map-codec.js';
 import type { Env, Timer } from '../../env/env.js';
@@ -51,7 +52,7 @@ export class Inquiry {
   /** The encoded map. */
   readonly #mapText: string;
   readonly #questions = new Map<number, Question>();
-  #nextId = 1;
+  #nextId: number;
   #ticking: Timer | undefined;
 
   constructor(options: InquiryOptions) {
@@ -69,6 +70,7 @@ export class Inquiry {
       onPeerUp: () => {},
       onPeerDead: () => {},
     });
+    this.#nextId = deriveRequestIdBase(this.#hub.boot);
   }
 
   async open(address: string): Promise<void> {

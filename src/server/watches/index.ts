@@ -5,6 +5,7 @@
 import { decode, encode } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { deriveRequestIdBase } from '../../base/request-ids.js';
 import { slotOfToken } from '../../base/slots.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { Clock } from '../../env/env.js';
@@ -128,11 +129,12 @@ export class Watches implements MessageReceiver, TurnParticipant {
   /** By number of the bucket. */
   readonly #buckets = new Map<number, { readonly bucket: WatchedBucket; readonly groups: BucketGroups }>();
   readonly #asked = new Map<number, Asked>();
-  #questions = 0;
+  #questions: number;
   #nextKeepMs = 0;
 
   constructor(host: WatchesHost) {
     this.host = host;
+    this.#questions = deriveRequestIdBase(host.peers.boot);
     this.#source = new FeedSource(host.logs);
     host.pump.invite(this);
   }
