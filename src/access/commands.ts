@@ -42,6 +42,7 @@ const READS_ALL_KEYS = 'quoin.backup';
 const KEY_ACCESS: Readonly<Record<string, CommandDefinition['keyAccess']>> = {
   // It tells only whether they change.
   watch: ['none'],
+  'memory|usage': ['none'],
   // What a script does with its keys is not known.
   eval: ['both'],
   evalsha: ['both'],
@@ -66,6 +67,8 @@ const CHANNELS: Readonly<Record<string, ChannelArguments>> = {
   subscribe: { shape: ALL_KEYS, arePatterns: false },
   ssubscribe: { shape: ALL_KEYS, arePatterns: false },
   psubscribe: { shape: ALL_KEYS, arePatterns: true },
+  // It is listed so that its channels, which stand where other commands have keys, are not checked as keys.
+  sunsubscribe: { shape: { firstKey: 0, lastKey: 0, keyStep: 0 }, arePatterns: false },
 };
 
 export interface CommandRight {
@@ -90,7 +93,7 @@ export interface CommandRight {
 
 /**
  * Rights to commands that are not the store's, by categories. They are here because users are checked below `src/api`, where these commands
- * are defined. `name(a b)` has subcommands; the right `name` is for its help.
+ * are defined. `name(a b)` has subcommands; the right `name` is for calls without a known one, and is `slow` unless the table lists it first.
  */
 const TABLE: readonly (readonly [categories: string, commands: string])[] = [
   ['transaction fast', 'discard multi unwatch watch'],
@@ -98,8 +101,8 @@ const TABLE: readonly (readonly [categories: string, commands: string])[] = [
   ['connection fast', 'asking auth echo hello ping quit readonly readwrite reset select'],
   [
     'connection slow',
-    'command(count docs getkeys getkeysandflags info list) wait ' +
-      'client(caching errors getname getredir id info no-touch node quorum reply setinfo setname tracking trackinginfo)',
+    'command command(count docs getkeys getkeysandflags help info list) wait ' +
+      'client(caching errors getname getredir help id info no-touch node quorum reply setinfo setname tracking trackinginfo)',
   ],
   ['connection slow admin dangerous', 'client(kill list no-evict pause unblock unpause)'],
   ['pubsub fast', 'publish spublish'],
@@ -108,22 +111,25 @@ const TABLE: readonly (readonly [categories: string, commands: string])[] = [
     'subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe ' +
       'pubsub(channels numpat numsub shardchannels shardnumsub)',
   ],
+  ['slow keyspace', 'object(help)'],
+  ['slow stream', 'xgroup(help) xinfo(help)'],
   ['fast', 'time'],
   ['fast admin dangerous', 'role'],
   ['slow dangerous', 'info'],
   ['slow scripting', 'eval evalsha eval_ro evalsha_ro script(exists flush help kill load)'],
-  ['slow scripting', 'function(list)'],
+  ['slow scripting', 'function(help list)'],
   ['write slow scripting', 'function(flush)'],
   ['read slow', 'memory(usage)'],
   [
     'slow',
-    'quoin.call acl(cat genpass whoami) memory(doctor malloc-stats purge stats) ' +
-      'cluster(countkeysinslot getkeysinslot info keyslot links myid nodes shards slots)',
+    'quoin.call acl(cat genpass help whoami) memory(doctor help malloc-stats purge stats) ' +
+      'cluster(countkeysinslot getkeysinslot help info keyslot links myid nodes shards slots) ' +
+      'config(help) latency(help) pubsub(help) slowlog(help)',
   ],
   [
     'slow admin dangerous',
     'acl(deluser dryrun getuser list load log save setuser users) config(get resetstat rewrite set) ' +
-      'debug(sleep) latency(doctor graph histogram history latest reset) shutdown slowlog(get len reset) ' +
+      'debug debug(sleep) latency(doctor graph histogram history latest reset) shutdown slowlog(get len reset) ' +
       'cluster(addslots addslotsrange bumpepoch count-failure-reports delslots delslotsrange failover flushslots ' +
       'forget meet replicas replicate reset saveconfig set-config-epoch setslot slaves) ' +
       'quoin.bucket(create drop update) quoin.cluster(failover move pause raise-level rebalance remove replace reshard) quoin.backup quoin.supervisor',
@@ -209,8 +215,10 @@ for (const [categories, commands] of TABLE) {
   for (const [, name = '', subcommands] of commands.matchAll(/([^\s()]+)(?:\(([^)]+)\))?/g)) {
     const traits = { keyAccess: KEY_ACCESS[name] };
     add(name, subcommands === undefined ? categories.split(' ') : ['slow'], traits);
-    for (const subcommand of subcommands?.split(' ') ?? [])
-      add(`${name}|${subcommand}`, categories.split(' '));
+    for (const subcommand of subcommands?.split(' ') ?? []) {
+      const fullName = `${name}|${subcommand}`;
+      add(fullName, categories.split(' '), { keyAccess: KEY_ACCESS[fullName] });
+    }
   }
 }
 

@@ -8,7 +8,7 @@
 import { type KeyShape, keyCount, keyIndex } from '../store/command-keys.js';
 import { GlobPattern } from '../store/glob.js';
 import { READS, WRITES } from '../store/key-use.js';
-import { encodeRights, type RightsSet } from '../store/scripts/script-rights.js';
+import { encodeRights, type RightsSet, separateReadingWrites } from '../store/scripts/script-rights.js';
 import { isCalledByScripts } from '../store/scripts/script-run.js';
 import {
   type ChannelArguments,
@@ -106,6 +106,7 @@ export function hasCommand(allowed: Uint32Array, index: number): boolean {
 
 /** The rights that matter to a command of a script. */
 const SCRIPT_COMMANDS = COMMAND_RIGHTS.filter(({ name }) => isCalledByScripts(name.split('|')[0]!));
+const SCRIPT_COMMAND_NAMES = SCRIPT_COMMANDS.map(({ name }) => name);
 
 class PermissionSet {
   readonly #commands: Uint32Array;
@@ -238,9 +239,10 @@ export class Rights {
     if (encoded === undefined) {
       const sets = this.#sets.filter((set) => set.hasBucket(bucket)).map((set) => set.forScripts());
       const mayAll = this.#isForAllData && this.#own.allChannels && sets[0]?.commands === undefined;
+      const separated = sets.flatMap((set) => separateReadingWrites(set, SCRIPT_COMMAND_NAMES));
       // Without a set the user may do nothing.
       encoded = encodeRights(
-        mayAll ? [] : sets.length > 0 ? sets : [{ commands: [], keys: [], channels: [] }],
+        mayAll ? [] : sets.length > 0 ? separated : [{ commands: [], keys: [], channels: [] }],
       );
       this.#ofScripts.set(bucket, encoded);
     }

@@ -306,17 +306,25 @@ export function checkRights(
   checkRequest(access, caller, { right: rightNamed(right), bucket, shape: ONE_KEY, args, prefix });
 }
 
-/** The same for a command of the store with its arguments. */
+interface StoreCommand {
+  readonly definition: CommandDefinition;
+  readonly args: readonly Buffer[];
+}
+
+export function toRightsRequest(bucket: string, { definition, args }: StoreCommand): RightsRequest {
+  const { name, subcommands } = definition;
+  const right = subcommands && rightTo(`${name}|${args[0]?.toString('latin1').toLowerCase()}`);
+  return { right: right ?? rightNamed(name), bucket, shape: shapeOf(definition, args), args };
+}
+
+/** Throws NOT_PERMITTED unless the caller's user may run this command of the store. */
 export function checkCommandRights(
   access: AccessControl,
   caller: Caller,
   bucket: string,
-  { definition, args }: { readonly definition: CommandDefinition; readonly args: readonly Buffer[] },
+  command: StoreCommand,
 ): void {
-  const { name, subcommands } = definition;
-  const right = subcommands && rightTo(`${name}|${args[0]?.toString('latin1').toLowerCase()}`);
-  const shape = shapeOf(definition, args);
-  checkRequest(access, caller, { right: right ?? rightNamed(name), bucket, shape, args });
+  checkRequest(access, caller, toRightsRequest(bucket, command));
 }
 
 function checkRequest(access: AccessControl, { account, from }: Caller, request: RightsRequest): void {

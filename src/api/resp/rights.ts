@@ -24,10 +24,13 @@ function rightFor(entry: CommandEntry, args: readonly Buffer[]): CommandRight {
   return rightTo(`${entry.name}|${lower(args[0])}`) ?? entry.right;
 }
 
-function bucketFor(entry: CommandEntry, right: CommandRight, client: ClientSession, args: readonly Buffer[]) {
+/** `QUOIN.READ` and the like have their bucket before the arguments of the command whose right they need. */
+function namesBucket(entry: CommandEntry): boolean {
+  return entry.data === undefined && entry.name.startsWith('quoin.');
+}
+
+function bucketFor(entry: CommandEntry, right: CommandRight, client: ClientSession) {
   if (entry.name === 'flushall') return EVERY_BUCKET;
-  // `QUOIN.READ` and the like name their bucket.
-  if (entry.data === undefined && entry.name.startsWith('quoin.')) return args[0]?.toString('utf8');
   const usesKeys =
     entry.data !== undefined || entry.shape.firstKey > 0 || entry.movesKeys || IN_BUCKET.has(right.name);
   return usesKeys ? client.bucket.name : undefined;
@@ -43,9 +46,13 @@ export function denialOf(
   // The fast path of nearly every request: one bit.
   if (!entry.hasSubcommands && rights.mayAlways(entry.right)) return undefined;
   const right = rightFor(entry, args);
+  if (namesBucket(entry)) {
+    const key = entry.shape.firstKey > 0 ? args.slice(1, 2) : [];
+    return rights.denial({ right, bucket: args[0]?.toString('utf8'), shape: ONE_KEY, args: key });
+  }
   return rights.denial({
     right,
-    bucket: bucketFor(entry, right, client, args),
+    bucket: bucketFor(entry, right, client),
     shape: right.name === 'memory|usage' ? KEY_OF_SUBCOMMAND : entry.keysOf(args),
     args,
   });

@@ -9,10 +9,11 @@
  * A command is allowed when a single set allows it and all its keys.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { FIRST_LEVEL } from '../../base/levels.js';
 import type { CommandDefinition } from '../command.js';
 import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
 import { GlobPattern } from '../glob.js';
-import { READS, useOfKey } from '../key-use.js';
+import { READS, useOfKey, WRITES } from '../key-use.js';
 
 export interface KeyRule {
   /** Bits as in `useOfKey`. */
@@ -26,6 +27,31 @@ export interface RightsSet {
   readonly keys: readonly KeyRule[];
   /** Patterns. */
   readonly channels: readonly string[];
+}
+
+/** Writes that return stored data, for which level 1 requires write access only. */
+const READING_WRITES: ReadonlySet<string> = new Set(
+  'hincrby hincrbyfloat lmpop lpop rpop spop zincrby zmpop zpopmax zpopmin'.split(' '),
+);
+
+/** At level 1 these commands need write access to all their keys if they write, and read access otherwise, whatever their `keyAccess` says. */
+const DEFAULT_ACCESS_AT_LEVEL_1: ReadonlySet<string> = new Set([
+  ...READING_WRITES,
+  ...'hexists hlen hstrlen llen scard sismember smove zcard'.split(' '),
+]);
+
+/**
+ * Moves the writes that return data into a set of their own, without the write-only patterns. Replicas then deny them on write-only keys at
+ * level 1 too. `allCommands`: what a set without a list of commands allows.
+ */
+export function separateReadingWrites(set: RightsSet, allCommands: readonly string[]): RightsSet[] {
+  const keys = set.keys.filter(({ uses }) => uses !== WRITES);
+  if (keys.length === set.keys.length) return [set];
+  const commands = set.commands ?? allCommands;
+  return [
+    { ...set, commands: commands.filter((name) => !READING_WRITES.has(name)) },
+    { commands: commands.filter((name) => READING_WRITES.has(name)), keys, channels: [] },
+  ];
 }
 
 export function encodeRights(sets: readonly RightsSet[]): Buffer {
@@ -53,8 +79,11 @@ interface CompiledSet {
 
 export class ScriptRights {
   readonly #sets: CompiledSet[] = [];
+  readonly #level: number;
 
-  constructor(encoded: Buffer) {
+  /** `level`: that of the script's entry. */
+  constructor(encoded: Buffer, level: number) {
+    this.#level = level;
     const reader = new ByteReader(encoded);
     while (reader.remainingBytes > 0) {
       const names = reader.string();
@@ -87,12 +116,14 @@ export class ScriptRights {
     if (definition === undefined) return undefined;
     const shape = shapeOf(definition, args);
     const readsAnyKey = definition.readsAnyKey?.(args) !== undefined;
+    const hasDefaultAccess = this.#level === FIRST_LEVEL && DEFAULT_ACCESS_AT_LEVEL_1.has(name);
+    const access = hasDefaultAccess ? { isWrite: definition.isWrite } : definition;
     const isAllowed = sets.some(({ keys }) => {
       if (readsAnyKey && !keys.some(({ uses, glob }) => (uses & READS) !== 0 && glob.matchesAll))
         return false;
       for (let n = 0; n < keyCount(shape, args.length); n++) {
         const key = args[keyIndex(shape, n)]!;
-        const use = useOfKey(definition, args, n);
+        const use = useOfKey(access, args, n);
         if (!keys.some(({ uses, glob }) => (uses & use) === use && glob.matches(key))) return false;
       }
       return true;

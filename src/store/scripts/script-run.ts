@@ -65,7 +65,7 @@ export class ScriptRun implements ScriptHost {
     this.#spend = spend;
     this.#call = call;
     this.#isReading = isReading;
-    this.#rights = new ScriptRights(call.rights);
+    this.#rights = new ScriptRights(call.rights, levelOf(context));
     this.#places = context.keyspace.places ?? SPREAD;
     this.#slot = this.#places.slotOf(call.routingKey);
     // Scripts run no commands that need more.

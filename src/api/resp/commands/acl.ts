@@ -15,6 +15,7 @@ import { denialOf } from '../rights.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
 import { bulk, integer, lower } from '../words.js';
+import { checkCarriedCommand } from './quoin-call.js';
 
 const MAX_PASSWORD_BITS = 4096;
 /** Default number of entries of ACL LOG. */
@@ -43,8 +44,13 @@ function tryOut(client: ClientSession, args: readonly Buffer[], server: ServerSt
   if (entry === undefined) return invalidArgument(`Command '${quotedWord(name)}' not found`);
   if (words.length < entry.leastArgs || words.length > entry.mostArgs) return wrongArity(entry.name);
   if (entry.allowedUnauthenticated) return OK;
-  const denial = denialOf(account.rights, client, entry, words);
-  return denial === undefined ? OK : bulk(denialText(account.name, denial, true));
+  const denial =
+    denialOf(account.rights, client, entry, words) ??
+    (entry.name === 'quoin.call' ? checkCarriedCommand(account.rights, words, server) : undefined);
+  // As in Redis, a command that reports a missing right itself, such as SORT with BY, passes the dry run.
+  return denial === undefined || denial.message !== undefined
+    ? OK
+    : bulk(denialText(account.name, denial, true));
 }
 
 function permissionRows(permissions: Permissions): [Reply, Reply][] {

@@ -1,9 +1,11 @@
 /** QUOIN.CALL bucket [TOKEN token] [STAMP session sequence acknowledged-below version] command arg [arg ...] -> the reply of that command */
+import type { Denial, Rights } from '../../../access/rights.js';
 import { ErrorReply } from '../../../store/reply.js';
-import { checkCommandRights } from '../../access/access-control.js';
+import { checkCommandRights, toRightsRequest } from '../../access/access-control.js';
 import { collectionCallOf } from '../../collection-call.js';
 import { CallOptions, findBucket, STAMP_WORDS, submitCall } from '../bucket-call.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
+import type { ServerState } from '../server-state.js';
 import { lower } from '../words.js';
 import { WRITE_OPTIONS } from './quoin-on-key.js';
 
@@ -13,6 +15,17 @@ function startOfCommand(words: readonly Buffer[]): number {
   for (let word = lower(words[at]); WRITE_OPTIONS.has(word); word = lower(words[at]))
     at += word === 'stamp' ? STAMP_WORDS : 2;
   return at;
+}
+
+/** For ACL DRYRUN: returns why these rights do not allow the command that a QUOIN.CALL carries. */
+export function checkCarriedCommand(
+  rights: Rights,
+  words: readonly Buffer[],
+  { table }: ServerState,
+): Denial | undefined {
+  const [name, ...args] = words.slice(startOfCommand(words));
+  const definition = name && table.byName(name)?.data;
+  return definition && rights.denial(toRightsRequest(words[0]!.toString('utf8'), { definition, args }));
 }
 
 export const quoinCall: ConnectionCommand = {

@@ -13,6 +13,7 @@ export const hexists: CommandDefinition = {
   category: 'hash',
   since: '2.0.0',
   summary: 'Tells whether a hash has a field.',
+  keyAccess: ['none'],
   syntax: 'key field',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => (Hash.find(keyspace, args[0]!)?.has(args[1]!) === true ? 1 : 0),

@@ -18,6 +18,7 @@ export const hincrby: CommandDefinition = {
   category: 'hash',
   since: '2.0.0',
   summary: 'Adds a number to the integer in a field.',
+  keyAccess: ['both'],
   syntax: 'key field increment',
   complexity: 'O(1)',
   validate: (args) => (parseInteger(args[2]!) === undefined ? NOT_AN_INTEGER : undefined),

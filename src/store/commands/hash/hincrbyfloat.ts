@@ -26,6 +26,7 @@ export const hincrbyfloat: CommandDefinition = {
   category: 'hash',
   since: '2.6.0',
   summary: 'Adds a decimal number to the one in a field.',
+  keyAccess: ['both'],
   syntax: 'key field increment',
   complexity: 'O(1)',
   validate: (args) => (parseExtendedFloat(args[2]!) === undefined ? NOT_A_FLOAT : undefined),

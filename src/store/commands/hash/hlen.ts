@@ -13,6 +13,7 @@ export const hlen: CommandDefinition = {
   category: 'hash',
   since: '2.0.0',
   summary: 'Returns the number of fields.',
+  keyAccess: ['none'],
   syntax: 'key',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => Hash.find(keyspace, args[0]!)?.size ?? 0,

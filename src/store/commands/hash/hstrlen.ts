@@ -13,6 +13,7 @@ export const hstrlen: CommandDefinition = {
   category: 'hash',
   since: '3.2.0',
   summary: 'Returns the length of the value of a field.',
+  keyAccess: ['none'],
   syntax: 'key field',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => Hash.find(keyspace, args[0]!)?.get(args[1]!)?.value.length ?? 0,

@@ -13,6 +13,7 @@ export const llen: CommandDefinition = {
   category: 'list',
   since: '1.0.0',
   summary: 'Returns the length of a list.',
+  keyAccess: ['none'],
   syntax: 'key',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => List.find(keyspace, args[0]!)?.length ?? 0,

@@ -41,6 +41,7 @@ export const lmpop: CommandDefinition = {
   category: 'list',
   since: '7.0.0',
   summary: 'Removes elements of the first list that has any, and returns them with its key.',
+  keyAccess: ['both'],
   syntax: 'numkeys key... (LEFT|RIGHT) [COUNT count]',
   complexity: 'O(N+M) for N keys and M elements',
   validate(args) {

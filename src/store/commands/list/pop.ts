@@ -23,6 +23,7 @@ function popping(end: ListEnd, details: Details): CommandDefinition {
     flags: ['write', 'fast'],
     category: 'list',
     since: '1.0.0',
+    keyAccess: ['both'],
     syntax: 'key [count]',
     complexity: 'O(N) for N elements',
     validate: check,

@@ -13,6 +13,7 @@ export const scard: CommandDefinition = {
   category: 'set',
   since: '1.0.0',
   summary: 'Returns the number of members.',
+  keyAccess: ['none'],
   syntax: 'key',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => MemberSet.find(keyspace, args[0]!)?.size ?? 0,

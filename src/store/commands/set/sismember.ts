@@ -13,6 +13,7 @@ export const sismember: CommandDefinition = {
   category: 'set',
   since: '1.0.0',
   summary: 'Tells whether a set has a member.',
+  keyAccess: ['none'],
   syntax: 'key member',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => (MemberSet.find(keyspace, args[0]!)?.has(args[1]!) === true ? 1 : 0),

@@ -15,7 +15,7 @@ export const smove: CommandDefinition = {
   summary: 'Moves a member from one set to another.',
   syntax: 'source destination member',
   complexity: 'O(1)',
-  keyAccess: ['write', 'write'],
+  keyAccess: ['both', 'write'],
   execute({ keyspace }, args) {
     const [key, newKey, member] = args as readonly [Buffer, Buffer, Buffer];
     const source = MemberSet.find(keyspace, key);

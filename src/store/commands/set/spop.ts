@@ -25,6 +25,7 @@ export const spop: CommandDefinition = {
   category: 'set',
   since: '1.0.0',
   summary: 'Removes members that are chosen at random, and returns them.',
+  keyAccess: ['both'],
   syntax: 'key [count]',
   complexity: 'O(N) for N members',
   validate: check,

@@ -44,6 +44,7 @@ export const zcard: CommandDefinition = {
   arity: 2,
   since: '1.2.0',
   summary: 'Returns the number of members.',
+  keyAccess: ['none'],
   syntax: 'key',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => SortedSet.find(keyspace, args[0]!)?.size ?? 0,

@@ -121,6 +121,7 @@ export const zincrby: CommandDefinition = {
   arity: 4,
   since: '1.2.0',
   summary: 'Adds a number to the score of a member.',
+  keyAccess: ['both'],
   syntax: 'key increment member',
   complexity: 'O(log N) for N members',
   validate: check,

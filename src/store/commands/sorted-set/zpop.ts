@@ -35,6 +35,7 @@ function popping(
     flags: ['write', 'fast'],
     category: 'sorted-set',
     since: '5.0.0',
+    keyAccess: ['both'],
     syntax: 'key [count]',
     complexity: 'O(M log N) for M removed members of a set of N',
     validate: check,
@@ -94,6 +95,7 @@ export const zmpop: CommandDefinition = {
   category: 'sorted-set',
   since: '7.0.0',
   summary: 'Removes members of the first sorted set that has any, and returns them with its key.',
+  keyAccess: ['both'],
   syntax: 'numkeys key... (MIN|MAX) [COUNT count]',
   complexity: 'O(K+M log N) for K keys and M removed members of a set of N',
   validate(args) {
