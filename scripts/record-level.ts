@@ -10,3 +10,5 @@ if (!Number.isInteger(level) || level < 1 || level > HIGHEST_LEVEL)
 const path = join(RECORDS, `level-${level}.txt`);
 writeFileSync(path, `${contentsOf(level).join('\n')}\n`);
 process.stdout.write(`${path}\n`);
+// The run of a lower level stays as its own release has recorded it.
+if (level === HIGHEST_LEVEL) await import('../test/levels/record-run.js');

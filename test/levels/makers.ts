@@ -1,0 +1,160 @@
+/** Makes arguments for the commands that Redis 7.0 lacks, and which so have no maker in `test/store/differential`. */
+import { createHash } from 'node:crypto';
+import { slotPrefix } from '../../src/base/key-places.js';
+import { encodeBucket } from '../../src/store/bucket-codec.js';
+import { asIdOfPieces, newCollectionId } from '../../src/store/collections/element-keys.js';
+import { storedPieces } from '../../src/store/collections/stored-value.js';
+import { encodePiecedCall } from '../../src/store/pieces/pieced-call.js';
+import { encodeCall } from '../../src/store/scripts/script-call.js';
+import { encodeTransaction } from '../../src/store/transaction.js';
+import { HASH_MAKERS } from '../store/differential/collections.js';
+import { STREAM_MAKERS } from '../store/differential/streams.js';
+import { key, type Makers, one, oneKey, type Pick, several, VALUES } from '../store/differential/words.js';
+import { bucketOf, bytes, command, type TestMachine, type Word } from '../support/test-machine.js';
+import { TOGETHER_SLOT } from './recorded-run.js';
+
+/** Returns the name and the arguments of a random command that a client can send. */
+export type CommandSource = (pick: Pick) => readonly [string, ...Word[]];
+
+const SCRIPTS = [
+  'return redis.call(unpack(ARGV))',
+  'return {redis.pcall(unpack(ARGV))}',
+  'redis.setresp(3) return redis.call(unpack(ARGV))',
+  "redis.call('incr', 'counter') local reply = redis.call(unpack(ARGV)) redis.call('publish', 'c', 'm') return reply",
+  "redis.call('set', KEYS[1], cjson.encode({math.random(1000), ARGV[1]})) return redis.call('time')",
+].map(bytes);
+
+const sha1 = (source: Buffer): string => createHash('sha1').update(source).digest('hex');
+
+function hashFieldMakers(test: TestMachine): Makers {
+  const fields = (pick: Pick): Word[] => {
+    const [hash = '', ...names] = HASH_MAKERS.hdel!(pick);
+    return [hash, 'FIELDS', names.length, ...names];
+  };
+  const expiring = (time: (ms: number) => number) => (pick: Pick) => {
+    const [hash = '', ...rest] = fields(pick);
+    const condition = one(pick, [[], [], ['NX'], ['XX'], ['GT'], ['LT']]);
+    return [hash, Math.floor(time(one(pick, [0, 1000, 5000, 600_000]))), ...condition, ...rest];
+  };
+  return {
+    hexpire: expiring((ms) => ms / 1000),
+    hpexpire: expiring((ms) => ms),
+    hexpireat: expiring((ms) => (test.nowMs + ms) / 1000),
+    hpexpireat: expiring((ms) => test.nowMs + ms),
+    httl: fields,
+    hpttl: fields,
+    hexpiretime: fields,
+    hpexpiretime: fields,
+    hpersist: fields,
+  };
+}
+
+function scriptMakers(nextCommand: CommandSource): Makers {
+  const call = (pick: Pick): Word[] => {
+    const [source, routingKey] = [one(pick, SCRIPTS), bytes(key(pick))];
+    return encodeCall({
+      routingKey,
+      hash: sha1(source),
+      source: pick(3) === 0 ? undefined : source,
+      keys: [routingKey],
+      args: nextCommand(pick).map(bytes),
+      rights: Buffer.alloc(0),
+    });
+  };
+  return {
+    'quoin.eval': call,
+    'quoin.eval-ro': call,
+    'quoin.load-script': (pick) => [one(pick, SCRIPTS)],
+    'quoin.has-scripts': (pick) => several(pick, () => sha1(one(pick, SCRIPTS))),
+    'quoin.flush-scripts': () => [],
+  };
+}
+
+function largeStringMakers(): Makers {
+  const [length, pieceBytes] = [12, 8];
+  const metadata = (pick: Pick): Buffer =>
+    storedPieces({ id: asIdOfPieces(newCollectionId(1, 0, pick(3))), length, pieceBytes });
+  const call = { commandId: command('set').id, aheadMs: 0, maxWholeBytes: 8, pieceBytes, isPacked: false };
+  return {
+    'quoin.reserve': (pick) => [key(pick), length],
+    'quoin.piece': (pick) => [
+      key(pick),
+      metadata(pick),
+      ...one(pick, [
+        [0, 600_000, 'abcdefgh'],
+        [8, 600_000, 'ijkl'],
+      ]),
+    ],
+    'quoin.with-pieces': (pick) => {
+      const target = key(pick);
+      return [target, encodePiecedCall({ ...call, keyNumbers: [0] }), target, metadata(pick)];
+    },
+    'quoin.drop-pieces': (pick) => [key(pick), metadata(pick)],
+  };
+}
+
+export function createMakers(test: TestMachine, nextCommand: CommandSource): Makers {
+  const findVersion = (target: Word): number =>
+    Number(test.machine.read(command('quoin.version'), 0, [bytes(target)], 0));
+  const keyAndVersion = (pick: Pick): Word[] => {
+    const target = key(pick);
+    return [target, findVersion(target) + pick(2)];
+  };
+  const condition = (pick: Pick, target: Word): Word =>
+    one(pick, ['any', 'absent', 'present', findVersion(target)]);
+  const otherBucket = (pick: Pick): Word[] => [encodeBucket(bucketOf(2, pick(2) * 3000))];
+  const makers: Makers = {
+    ...hashFieldMakers(test),
+    ...scriptMakers(nextCommand),
+    ...largeStringMakers(),
+    'quoin.get': oneKey,
+    'quoin.put': (pick) => {
+      const target = key(pick);
+      return [target, one(pick, VALUES), one(pick, [-1, 0, 2000]), condition(pick, target)];
+    },
+    'quoin.delete': (pick) => {
+      const target = key(pick);
+      return [target, condition(pick, target)];
+    },
+    'quoin.list': (pick) => [0, one(pick, ['', 'a', '{']), 1 + pick(20)],
+    'quoin.version': oneKey,
+    'quoin.expire': keyAndVersion,
+    'quoin.evict': keyAndVersion,
+    'quoin.exec': (pick) => {
+      const target = bytes(key(pick));
+      const watched =
+        pick(2) === 0 ? [] : [{ bucketId: 0, key: target, version: findVersion(target) + pick(2) }];
+      const commands = several(pick, () => {
+        const [name, ...words] =
+          pick(4) === 0 ? (['quoin.eval', ...makers['quoin.eval']!(pick)] as const) : nextCommand(pick);
+        return { bucketId: 0, definition: command(name), args: words.map(bytes) };
+      });
+      return encodeTransaction(target, watched, commands);
+    },
+    'quoin.open-bucket': otherBucket,
+    'quoin.update-bucket': otherBucket,
+    'quoin.drop-bucket': otherBucket,
+    'quoin.slot-count': () => [TOGETHER_SLOT],
+    'quoin.slot-keys': (pick) => [TOGETHER_SLOT, pick(20)],
+    'quoin.deny': oneKey,
+    'quoin.watch': oneKey,
+    'quoin.size': oneKey,
+    'quoin.range': (pick) => [
+      0,
+      key(pick),
+      '',
+      one(pick, ['up', 'down']),
+      1 + pick(9),
+      one(pick, ['keys', 'values']),
+    ],
+    'quoin.lock': () => ['lock', 0, 3000],
+    'quoin.unlock': (pick) => ['lock', pick(2) * findVersion('lock')],
+    'quoin.place': (pick) => {
+      const element = Buffer.concat([newCollectionId(2, 0, 0), slotPrefix(256 + pick(3))]);
+      return [key(pick), one(pick, ['', element]), ...one(pick, [[], ['placed', 0]])];
+    },
+    'quoin.stream-ends': STREAM_MAKERS.xread!,
+    'quoin.woken-read': STREAM_MAKERS.xreadgroup!,
+  };
+  return makers;
+}

@@ -1,0 +1,126 @@
+/** Records a run of all commands at the highest level (`recorded-run.ts`). `npm run levels:record` calls it when that level is released. */
+import { fileURLToPath } from 'node:url';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
+import { checkArity } from '../../src/store/arguments.js';
+import { encodeBucket } from '../../src/store/bucket-codec.js';
+import type { CommandDefinition } from '../../src/store/command.js';
+import { keyCount, keyIndex, shapeOf } from '../../src/store/command-keys.js';
+import { ALL_COMMANDS } from '../../src/store/registry.js';
+import {
+  HASH_MAKERS,
+  LIST_MAKERS,
+  SET_MAKERS,
+  SORTED_SET_MAKERS,
+} from '../store/differential/collections.js';
+import { GEO_MAKERS, PLACES } from '../store/differential/geo.js';
+import { SORT_MAKERS, SORTED_DATA } from '../store/differential/sort.js';
+import { STREAM_MAKERS } from '../store/differential/streams.js';
+import { DUMPS, STRING_MAKERS } from '../store/differential/strings.js';
+import { WAITING_MAKERS } from '../store/differential/waiting.js';
+import { generator, type Makers, one } from '../store/differential/words.js';
+import { bucketOf, bytes, command, type Word } from '../support/test-machine.js';
+import { createMakers } from './makers.js';
+import {
+  applyStep,
+  createMachine,
+  HASH_TAG,
+  type RecordedStep,
+  TOGETHER_SLOT,
+  writeRun,
+} from './recorded-run.js';
+
+const ENTRIES_PER_PHASE = 120;
+const SESSION = '0123456789abcdef';
+const GENERIC = ['del', 'rename', 'copy', 'expire', 'dump', 'restore', 'quoin.eval', 'quoin.exec'];
+const FAMILIES = [
+  STRING_MAKERS,
+  HASH_MAKERS,
+  SET_MAKERS,
+  LIST_MAKERS,
+  SORTED_SET_MAKERS,
+  STREAM_MAKERS,
+  SORT_MAKERS,
+  GEO_MAKERS,
+  WAITING_MAKERS,
+];
+
+const pick = generator(1);
+const test = createMachine();
+const steps: RecordedStep[] = [];
+/** The commands from which the present phase picks. */
+let names: readonly string[] = [];
+const ownMakers = createMakers(test, () => {
+  const name = one(
+    pick,
+    names.filter((each) => !each.startsWith('quoin.')),
+  );
+  return [name, ...makers[name]!(pick)];
+});
+const makers: Makers = Object.fromEntries([...FAMILIES, ownMakers].flatMap((each) => Object.entries(each)));
+
+function add(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): void {
+  // Some commands repeat the sequence before them, as the retries of a client do.
+  const sequence = pick(50) === 0 ? test.sequence : ++test.sequence;
+  const acknowledgedBelow = Math.max(0, sequence - 20);
+  test.builder.add({ session: SESSION, sequence, acknowledgedBelow }, bucketId, definition, args);
+}
+
+function applyEntry(): void {
+  test.nowMs += pick(400);
+  steps.push(applyStep(test, test.builder.take(test.nowMs, HIGHEST_LEVEL)));
+}
+
+/** Adds a command unless a node would reject it before the log. Where keys are spread they get one hash tag. */
+function addClientCommand(bucketId: number, name: string, words: readonly Word[]): void {
+  const definition = command(name);
+  const args = words.map(bytes);
+  if ((checkArity(definition, args.length) ?? definition.validate?.(args)) !== undefined) return;
+  const shape = shapeOf(definition, args);
+  for (let n = 0; bucketId !== 0 && n < keyCount(shape, args.length); n++)
+    args[keyIndex(shape, n)] = Buffer.concat([bytes(HASH_TAG), args[keyIndex(shape, n)]!]);
+  add(bucketId, definition, args);
+}
+
+/** Removes what has expired and what removed collections have left, as a leader does. */
+function removeExpired(): void {
+  test.machine.findExpired(0, 10_000, test.nowMs, (bucketId, key, version) =>
+    test.builder.addControl(bucketId, command('quoin.expire'), [Buffer.from(key), bytes(version)]),
+  );
+}
+
+function runPhase(bucketId: number, commands: readonly string[]): void {
+  names = commands;
+  const many = Array.from({ length: 600 }, (_, number) => number);
+  for (const [name, ...words] of [['flushdb'], ['hset', 'large', ...many], PLACES, ...SORTED_DATA] as const)
+    addClientCommand(bucketId, name, words);
+  for (let entry = 0; entry < ENTRIES_PER_PHASE; entry++) {
+    if (entry === 1) addClientCommand(bucketId, 'del', ['large']);
+    if (pick(10) === 0) removeExpired();
+    for (let left = pick(16); left > 0; left--) {
+      const name = one(pick, names);
+      if (!name.startsWith('flush') || pick(6) === 0) addClientCommand(bucketId, name, makers[name]!(pick));
+    }
+    applyEntry();
+    const dump = test.machine.read(command('dump'), 0, makers.dump!(pick).map(bytes), 0);
+    if (Buffer.isBuffer(dump)) DUMPS.push(dump);
+  }
+}
+
+for (const bucket of [{ ...bucketOf(0), slot: TOGETHER_SLOT }, bucketOf(1, 20_000)])
+  test.builder.addControl(bucket.id, command('quoin.open-bucket'), [encodeBucket(bucket)]);
+applyEntry();
+const ALL_NAMES = ALL_COMMANDS.map(({ name }) => name);
+const findNames = (pattern: RegExp): string[] => ALL_NAMES.filter((name) => pattern.test(name));
+const PHASES = [
+  ...FAMILIES.map((family) => [...Object.keys(family), ...GENERIC]),
+  [...findNames(/^h/), 'hset', 'hset', 'hset', ...GENERIC],
+  [...findNames(/^x|^quoin\.(stream|woken)/), 'xadd', 'xadd', 'xadd', 'xreadgroup', 'xgroup'],
+  [...Object.keys(WAITING_MAKERS), 'rpush', 'rpush', 'zadd', 'zadd'],
+  [...findNames(/piece/), 'quoin.piece', 'quoin.piece', 'get', 'append', 'setrange', 'getrange', 'del'],
+  [...findNames(/^quoin\./), 'set', 'hset', 'get'],
+  ALL_NAMES,
+];
+for (const bucketId of [0, 1]) for (const phase of PHASES) runPhase(bucketId, phase);
+const path = fileURLToPath(new URL(`level-${HIGHEST_LEVEL}-run.br`, import.meta.url));
+writeRun(path, steps);
+process.stdout.write(`${path}\n`);

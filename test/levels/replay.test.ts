@@ -1,0 +1,72 @@
+/** Replicas of two releases apply the same entries, so the entries of a released level must have the results that its release recorded. */
+import { readdirSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { levelOf } from '../../src/base/levels.js';
+import { BatchCursor } from '../../src/store/batch.js';
+import { ALL_COMMANDS, commandById } from '../../src/store/registry.js';
+import { isArrayReply } from '../../src/store/reply.js';
+import { decodeReply, encodeReply } from '../../src/store/reply-codec.js';
+import { command, plain } from '../support/test-machine.js';
+import { applyStep, createMachine, type RecordedStep, readRun } from './recorded-run.js';
+
+const FOLDER = fileURLToPath(new URL('.', import.meta.url));
+const findLevels = (pattern: RegExp): number[] =>
+  readdirSync(FOLDER).flatMap((name) => pattern.exec(name)?.slice(1).map(Number) ?? []);
+
+function listCommands(payload: Buffer): string[][] {
+  const commands: string[][] = [];
+  for (const cursor = new BatchCursor(payload); cursor.next(); )
+    commands.push([
+      commandById(cursor.commandId)?.name ?? '?',
+      ...cursor.args.map((each) => each.toString('latin1')),
+    ]);
+  return commands;
+}
+
+function describeReplyDifference(recorded: RecordedStep, replayed: RecordedStep): string {
+  const [before, now] = [recorded, replayed].map(({ replies }) => decodeReply(replies)).filter(isArrayReply);
+  const at = before!.findIndex((reply, i) => !encodeReply(reply).equals(encodeReply(now![i]!)));
+  const [words, was, is] = [listCommands(recorded.payload)[at], plain(before![at]!), plain(now![at]!)];
+  return `${JSON.stringify(words)} replied ${JSON.stringify(was)}, and now ${JSON.stringify(is)}`;
+}
+
+/** Returns the first difference from the recording, or undefined when there is none. */
+function replay(steps: readonly RecordedStep[]): string | undefined {
+  const machine = createMachine();
+  for (const recorded of steps) {
+    const replayed = applyStep(machine, recorded.payload);
+    if (!replayed.replies.equals(recorded.replies)) return describeReplyDifference(recorded, replayed);
+    for (const part of ['records', 'metadata'] as const)
+      if (replayed[part] !== recorded[part])
+        return `the ${part} differ after ${JSON.stringify(listCommands(recorded.payload))}`;
+  }
+  return undefined;
+}
+
+describe.each(findLevels(/^level-(\d+)\.txt$/))('the recorded run of level %i', (level) => {
+  const steps = readRun(`${FOLDER}level-${level}-run.br`);
+
+  test('has the same replies, records and metadata after each entry', () => {
+    const advice =
+      'change behaviour only from the next level on: see "Something new between nodes" in CONTRIBUTING.md';
+    expect(replay(steps), advice).toBeUndefined();
+  });
+
+  test('has every command of its level', () => {
+    const recorded = new Set(steps.flatMap(({ payload }) => listCommands(payload).map(([name]) => name)));
+    const names = ALL_COMMANDS.filter((each) => levelOf(each) <= level).map(({ name }) => name);
+    expect(names.filter((name) => !recorded.has(name))).toEqual([]);
+  });
+
+  test.each([
+    ['a reply', 'strlen', 'exists', /^\["strlen",.* replied /],
+    ['only what is stored', 'rpush', 'lpush', /^the records differ after /],
+  ])('shows a command that changes %s', (_what, changed, replacement, difference) => {
+    const definition = command(changed);
+    const { execute } = definition;
+    Reflect.set(definition, 'execute', command(replacement).execute);
+    onTestFinished(() => void Reflect.set(definition, 'execute', execute));
+    expect(replay(steps)).toMatch(difference);
+  });
+});
