@@ -1,29 +1,39 @@
 /**
- * The calls of the script that runs, with its limits and its errors.
+ * The calls of the running script, and its errors.
  *
- * Limits count, and never measure, so that they end a script at the same point on every machine. *Steps* are what a script does:
- * the compiler writes the price of each function and each round of a loop into the code, and the library adds the bytes that it
- * handles. *Words* are what its calls take of the stack. Steps also bound memory: nothing takes more than some bytes for each.
+ * *Words* are what the calls take of the stack. The compiler keeps each JavaScript frame within a small multiple of its words
+ * (`scope.ts`), so that a counted run overflows by this count, at the same depth on every replica, before V8's stack is full.
  *
- * Invariants: one script runs at a time; an error that is no `LuaError` ends it, and `pcall` does not catch it.
+ * Invariants: one script runs at a time; an error that is not a `LuaError` ends it, and `pcall` does not catch it.
  */
+import { type Budget, Meter, type TimeLimit } from './meter.js';
 import { LuaTable } from './table.js';
-import { first, LuaError, type LuaFunction, type LuaResult, type LuaValue, typeName } from './values.js';
+import { all, first, LuaError, type LuaFunction, type LuaResult, type LuaValue, typeName } from './values.js';
 
-/** What a script may do before it is ended, in steps: less than the time for which a leader may be silent. */
-export const MAX_STEPS = 1_000_000;
-/** What its calls may take of the stack: some 400 kB, of the megabyte that a thread has at least. */
+/** The stack of a counted run: some 400 kB, of the megabyte that a thread has at least. */
 const MAX_WORDS = 50_000;
+/** A timed run may use all of V8's stack, up to the 20,000 calls that Lua allows. */
+const MAX_TIMED_WORDS = 480_000;
+/**
+ * Level 1 counts no words for the arguments of a call by the library, such as those of `pcall`. More of them than this overflow
+ * the stack of Quoin 0.3, so a limit here changes no result.
+ */
+const MAX_CALLBACK_ARGUMENTS = 63_000;
+/** Past this many words the stack is probed before a command runs. */
+const WORDS_WITHOUT_PROBE = 8_000;
+/** Passed as arguments, these take more of the stack than any command does. */
+const PROBE = new Array<undefined>(10_000).fill(undefined);
 /** Words for a call of the library, which calls back. */
 const LIBRARY_WORDS = 100;
 /** For a call by the library or for a metatable. */
 const STEPS_OF_CALLBACK = 10;
 /** For an error that is caught. */
 const STEPS_OF_ERROR = 500;
-/** Bytes that are handled in one step. */
-export const STEP_BYTES = 32;
-/** Most values that a call takes or returns. */
-export const MAX_VALUES = 7_900;
+/** Most values that `unpack` returns, and that a call takes from a list, at level 1. */
+const MAX_VALUES_AT_LEVEL_1 = 7_900;
+/** From level 2 on `unpack` has Lua's limit, and a call can take its results beside other arguments. */
+const MAX_RESULTS = 7_999;
+const MAX_ARGUMENTS = 32_000;
 /** In place of a place in a script: the library. */
 export const IN_LIBRARY = -1;
 const PLACES_OF_CHUNK = 2 ** 20;
@@ -39,16 +49,31 @@ export interface Chunk {
   readonly places: readonly Place[];
 }
 
-/** A script has used up its steps. */
-export class ScriptEnded extends Error {
-  constructor() {
-    super('the script has used up its steps');
-  }
+/** The limits and the language of one run. */
+export interface RunOptions {
+  /** The cluster level whose behaviour the script gets. */
+  readonly level: number;
+  /** Applies when there is no time limit. */
+  readonly budget: Budget;
+  readonly timeLimit: TimeLimit | undefined;
 }
 
-export class CallStack {
-  /** What is left of the limits. */
-  steps = 0;
+export function isStackOverflow(error: unknown): boolean {
+  return error instanceof RangeError && error.message === 'Maximum call stack size exceeded';
+}
+
+/** A function returns this instead of results when its caller is to make its tail call. */
+const TAIL_CALL: readonly LuaValue[] = [];
+const NO_LEVEL = -1;
+
+interface PendingCall {
+  readonly called: LuaFunction;
+  readonly place: number;
+  readonly args: readonly LuaValue[];
+}
+
+export class CallStack extends Meter {
+  /** What is left of the stack. */
   words = 0;
   /** Depth of calls between functions of scripts. */
   level = 0;
@@ -57,40 +82,51 @@ export class CallStack {
   readonly #places: number[] = [];
   readonly #chunks: Chunk[] = [];
 
-  /** Forgets the last script. */
-  restart(chunk: Chunk, steps: number): void {
-    this.steps = steps;
-    this.words = MAX_WORDS;
+  #initialWords = 0;
+  #callbackArguments = 0;
+  /** The level of the function that `tailCall` has called directly, if it is still running. */
+  #tailLevel = NO_LEVEL;
+  #pending: PendingCall | undefined;
+
+  /** Forgets all of the last script: nothing that it did may show in the next one. */
+  restart(chunk: Chunk, { level, budget, timeLimit }: RunOptions): void {
+    this.setLimits(budget, timeLimit);
+    this.clusterLevel = level;
+    this.words = timeLimit === undefined ? MAX_WORDS : MAX_TIMED_WORDS;
+    this.#initialWords = this.words;
+    this.#callbackArguments = 0;
     this.level = 0;
+    this.#tailLevel = NO_LEVEL;
+    this.#pending = undefined;
+    this.#places.length = 0;
     this.#chunks.length = 0;
     this.#chunks.push(chunk);
   }
 
-  /** Adds what `load` has compiled; the result is added to the numbers of its places. */
-  addChunk(chunk: Chunk): number {
-    return (this.#chunks.push(chunk) - 1) * PLACES_OF_CHUNK;
-  }
-
-  /** Sets the places of a chunk that has been compiled since it was added. */
-  replaceChunk(added: Chunk, compiled: Chunk): void {
-    this.#chunks[this.#chunks.indexOf(added)] = compiled;
+  /** Adds a chunk for `load`. `compile` gets the number of the chunk's first place. */
+  addChunk<Compiled extends { readonly chunk: Chunk }>(compile: (firstPlace: number) => Compiled): Compiled {
+    const compiled = compile(this.#chunks.length * PLACES_OF_CHUNK);
+    this.#chunks.push(compiled.chunk);
+    return compiled;
   }
 
   // Limits
 
-  /** Ends the script when it has no steps left; compiled code has counted them. */
-  end(): never {
-    this.steps = -1;
-    throw new ScriptEnded();
+  get maxResults(): number {
+    return this.clusterLevel >= 2 ? MAX_RESULTS : MAX_VALUES_AT_LEVEL_1;
   }
 
-  spend(steps: number): void {
-    this.steps -= steps;
-    if (this.steps < 0) this.end();
+  /** Overflows now if the stack is nearly full, so that it cannot overflow in the middle of a change to the store. */
+  probeStack(): void {
+    if (this.#initialWords - this.words + this.#callbackArguments > WORDS_WITHOUT_PROBE)
+      Reflect.apply(Function.prototype, undefined, PROBE);
   }
 
-  spendBytes(bytes: number): void {
-    this.spend(Math.ceil(bytes / STEP_BYTES));
+  /** Returns all values of a call, for a list that copies them. */
+  values(result: LuaResult): readonly LuaValue[] {
+    const values = all(result);
+    if (values.length > 16) this.work(2 * values.length, 8 * values.length);
+    return values;
   }
 
   overflow(): never {
@@ -114,6 +150,8 @@ export class CallStack {
 
   /** `user_script:12: `, for the function that calls the library (1) or one of its callers. */
   where(level: number): string {
+    // As in Lua, a function that has made a tail call has no position any more.
+    if (level === 2 && this.level === this.#tailLevel) return '';
     const number = this.#places[this.level - level + 1] ?? IN_LIBRARY;
     return number === IN_LIBRARY ? '' : this.#position(number);
   }
@@ -130,7 +168,7 @@ export class CallStack {
 
   /** An error of the library. */
   error(message: string): LuaError {
-    return new LuaError(`${this.where(1)}${message}`);
+    return new LuaError(this.noteRope(`${this.where(1)}${message}`));
   }
 
   /** An argument of the library's function that runs is wrong; they count from 1. */
@@ -189,7 +227,8 @@ export class CallStack {
   /** Calls with as many arguments as there are. */
   spread(called: LuaFunction, place: number, args: readonly LuaValue[]): LuaResult {
     this.#places[this.level] = place;
-    if (args.length > MAX_VALUES || this.words < args.length) this.overflow();
+    const maxArguments = this.clusterLevel >= 2 ? MAX_ARGUMENTS : MAX_VALUES_AT_LEVEL_1;
+    if (args.length > maxArguments || this.words < args.length) this.overflow();
     this.spend(args.length >> 2);
     this.words -= args.length;
     const result = called(...args);
@@ -197,8 +236,28 @@ export class CallStack {
     return result;
   }
 
+  /**
+   * Makes the call of `return f(...)`. The first tail call of a chain runs a loop, and the functions that this loop calls hand
+   * their own tail calls back to it, so that the stack does not grow.
+   */
+  tailCall(called: LuaFunction, place: number, args: readonly LuaValue[]): LuaResult {
+    const outer = this.#tailLevel;
+    if (outer === this.level) {
+      this.#pending = { called, place, args };
+      return TAIL_CALL;
+    }
+    this.#tailLevel = this.level + 1;
+    let result = this.spread(called, place, args);
+    while (result === TAIL_CALL) {
+      const next = this.#pending!;
+      result = this.spread(next.called, next.place, next.args);
+    }
+    this.#tailLevel = outer;
+    return result;
+  }
+
   /** A call by the library. */
-  call(called: LuaValue, ...args: LuaValue[]): LuaResult {
+  call(called: LuaValue, args: readonly LuaValue[] = []): LuaResult {
     return this.#callFrom(IN_LIBRARY, called, args);
   }
 
@@ -207,14 +266,21 @@ export class CallStack {
     return first(this.#callFrom(place, handler, args));
   }
 
-  #callFrom(place: number, called: LuaValue, args: LuaValue[]): LuaResult {
+  #callFrom(place: number, called: LuaValue, args: readonly LuaValue[]): LuaResult {
     const { level } = this;
+    const tailLevel = this.#tailLevel;
     const before = this.#places[level] ?? IN_LIBRARY;
     const callable = this.callee(called, place);
     if (this.words < LIBRARY_WORDS) this.overflow();
     this.words -= LIBRARY_WORDS;
     this.spend(STEPS_OF_CALLBACK);
+    this.#callbackArguments += args.length;
+    if (this.#callbackArguments > MAX_CALLBACK_ARGUMENTS) this.overflow();
+    if (args.length > 16) this.work(args.length);
+    this.#tailLevel = NO_LEVEL;
     const result = callable(...args);
+    this.#tailLevel = tailLevel;
+    this.#callbackArguments -= args.length;
     this.words += LIBRARY_WORDS;
     this.#places[level] = before;
     return result;
@@ -224,18 +290,23 @@ export class CallStack {
   protect(call: () => LuaResult, caught: (error: LuaValue) => LuaResult): LuaResult {
     const { words, level } = this;
     const place = this.#places[level] ?? IN_LIBRARY;
-    const restore = (): void => {
-      this.words = words;
-      this.level = level;
-      this.#places[level] = place;
-    };
+    const tailLevel = this.#tailLevel;
+    const callbackArguments = this.#callbackArguments;
     try {
       return call();
     } catch (error) {
-      if (!(error instanceof LuaError)) throw error;
-      restore();
+      // Where V8's stack ends differs between replicas, so only a timed run may catch that.
+      const isOverflow = this.isTimed && isStackOverflow(error);
+      if (!(isOverflow || error instanceof LuaError)) throw error;
+      const value =
+        error instanceof LuaError ? error.value : `${this.where(1) || this.where(2)}stack overflow`;
+      this.words = words;
+      this.level = level;
+      this.#places[level] = place;
+      this.#tailLevel = tailLevel;
+      this.#callbackArguments = callbackArguments;
       this.spend(STEPS_OF_ERROR);
-      return caught(error.value);
+      return caught(value);
     }
   }
 }

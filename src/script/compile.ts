@@ -20,7 +20,7 @@ import type {
   Chunk as SyntaxTree,
 } from 'luaparse';
 import type { Chunk } from './call-stack.js';
-import { ExpressionCompiler } from './expressions.js';
+import { type CompilerOptions, ExpressionCompiler, isCall } from './expressions.js';
 import type { Machine } from './machine.js';
 import { parse } from './parse.js';
 import { FunctionScope } from './scope.js';
@@ -28,8 +28,8 @@ import { LuaTable } from './table.js';
 import { all, first, isTruthy, type LuaFunction, NOTHING } from './values.js';
 
 class Compiler extends ExpressionCompiler {
-  constructor(name: string, firstPlace: number, parenthesesBefore: ReadonlyMap<number, number>) {
-    super(name, firstPlace, parenthesesBefore, new FunctionScope(undefined, true));
+  constructor(options: CompilerOptions, parenthesesBefore: ReadonlyMap<number, number>) {
+    super(options, parenthesesBefore, new FunctionScope(undefined, true));
   }
 
   main({ body }: SyntaxTree): string {
@@ -54,10 +54,12 @@ class Compiler extends ExpressionCompiler {
     if (scope.isVariadic) names.push('...v');
     const code = this.#statements(body);
     scope.close();
-    const { words, price, temporaries } = scope;
+    const { words, price } = scope;
+    // V8 allocates the frame before the code can check anything.
+    if (scope.words > MAX_FRAME_WORDS) return `(function(){${steps(price + 3, 0)}m.overflow();})`;
     const leaving = `m.leave(${words},`;
-    const declared = temporaries.length === 0 ? '' : `let ${temporaries.join(',')};`;
-    const guard = `${steps(price + 3)}if((m.words-=${words})<0)m.overflow();m.level++;`;
+    const declared = scope.declarations();
+    const guard = `${steps(price + 3, scope.size + scope.slotCount / 4)}if((m.words-=${words})<0)m.overflow();m.level++;`;
     return `(function(${names.join(',')}){${guard}${declared}${start}${code.replaceAll(LEAVING, leaving)}return ${leaving}N);})`;
   }
 
@@ -70,17 +72,26 @@ class Compiler extends ExpressionCompiler {
   }
 
   #statements(body: readonly Statement[]): string {
-    return body.map((statement) => this.deeper(statement, () => this.#statement(statement))).join('');
+    const { scope } = this;
+    const { scratchInUse } = scope;
+    let code = '';
+    for (const statement of body) {
+      code += this.deeper(statement, () => this.#statement(statement));
+      scope.scratchInUse = scratchInUse;
+    }
+    return code;
   }
 
   /** Code of a loop's body, which counts its own price. */
   #round(compile: () => string): string {
     const { scope } = this;
-    const outside = scope.price;
+    const { price, size } = scope;
     scope.price = 0;
+    scope.size = 0;
     const code = compile();
-    const guard = steps(scope.price + 1);
-    scope.price = outside;
+    const guard = steps(scope.price + 1, scope.size);
+    scope.price = price;
+    scope.size = size;
     return guard + code;
   }
 
@@ -124,7 +135,8 @@ class Compiler extends ExpressionCompiler {
     const [only] = nodes;
     if (only === undefined) return 'N';
     if (nodes.length > 1) return this.list(nodes);
-    return this.isOpen(only) ? this.several(only) : this.value(only);
+    if (!this.isOpen(only)) return this.value(only);
+    return this.level >= 2 && isCall(only) ? this.call(only, true) : this.several(only);
   }
 
   /** One value for each target, in variables of the code. */
@@ -135,13 +147,13 @@ class Compiler extends ExpressionCompiler {
     const values: string[] = [];
     let code = '';
     for (const [index, node] of nodes.entries()) {
-      const name = this.nextName();
+      const name = this.scope.scratch();
       const isLast = index === nodes.length - 1;
       if (isLast && targets > nodes.length && this.isOpen(node)) {
-        code += `const ${name}=A(${this.several(node)});`;
+        code += `${name}=A(${this.several(node)});`;
         for (let i = 0; i < targets - index; i++) values.push(`${name}[${i}]`);
       } else {
-        code += `const ${name}=${this.value(node)};`;
+        code += `${name}=${this.value(node)};`;
         values.push(name);
       }
     }
@@ -192,10 +204,11 @@ class Compiler extends ExpressionCompiler {
     }
     let before = '';
     const parts = variables.map((target) => {
+      this.scope.size++;
       if (target.type === 'Identifier') return undefined;
-      const names = [this.nextName(), this.nextName()];
+      const names = [this.scope.scratch(), this.scope.scratch()];
       const [base, key] = this.#partsOf(target);
-      before += `const ${names[0]}=${base},${names[1]}=${key};`;
+      before += `${names[0]}=${base},${names[1]}=${key};`;
       return names;
     });
     const { code, values } = this.#spreadOver(variables.length, init);
@@ -204,12 +217,16 @@ class Compiler extends ExpressionCompiler {
   }
 
   #if({ clauses }: IfStatement): string {
-    // Conditions are compiled before the bodies that follow them.
+    // A chain of `else if` would be as deep as it is long, for V8's parser too.
+    const label = this.nextName();
+    const { scratchInUse } = this.scope;
     let code = '';
-    for (const clause of clauses)
-      if (clause.type === 'ElseClause') code += `{${this.#block(clause.body)}}`;
-      else code += `if(${this.condition(clause.condition)}){${this.#block(clause.body)}}else `;
-    return code.endsWith('else ') ? `${code.slice(0, -5)}` : code;
+    for (const clause of clauses) {
+      const test = clause.type === 'ElseClause' ? '' : `if(${this.condition(clause.condition)})`;
+      this.scope.scratchInUse = scratchInUse;
+      code += `${test}{${this.#block(clause.body)}break ${label};}`;
+    }
+    return `${label}:{${code}}`;
   }
 
   #declaration(node: FunctionDeclaration): string {
@@ -222,7 +239,7 @@ class Compiler extends ExpressionCompiler {
   }
 
   #forNumbers(node: ForNumericStatement): string {
-    const [at, to, by] = [this.nextName(), this.nextName(), this.nextName()];
+    const [at, to, by] = [this.scope.scratch(), this.scope.scratch(), this.scope.scratch()];
     const bound = (value: Expression, role: string): string =>
       `m.bound(${this.value(value)},'${role}',${this.place(value)})`;
     const start = bound(node.start, 'initial value');
@@ -236,12 +253,12 @@ class Compiler extends ExpressionCompiler {
       this.scope.close();
       return code;
     });
-    return `{const ${at}0=${start},${to}=${limit},${by}=${step};for(let ${at}=${at}0;${test};${at}+=${by}){${body}}}`;
+    return `for(${at}=${start},${to}=${limit},${by}=${step};${test};${at}+=${by}){${body}}`;
   }
 
   #forEach(node: ForGenericStatement): string {
     const { code, values } = this.#spreadOver(3, node.iterators);
-    const [iterate, state, control, result] = [1, 2, 3, 4].map(() => this.nextName());
+    const [iterate, state, control, result] = [1, 2, 3, 4].map(() => this.scope.scratch());
     const place = this.place(node);
     const body = this.#round(() => {
       this.scope.price += 6;
@@ -251,18 +268,23 @@ class Compiler extends ExpressionCompiler {
       );
       const inner = this.#block(node.body);
       this.scope.close();
-      const next = `const ${result}=A(m.callee(${iterate},${place})(${state},${control}));`;
+      const next = `${result}=A(m.callee(${iterate},${place})(${state},${control}));`;
       return `${next}if(${result}[0]===undefined)break;${control}=${result}[0];let ${declared.join(',')};${inner}`;
     });
-    return `{${code}const ${iterate}=${values[0]},${state}=${values[1]};let ${control}=${values[2]};while(true){${body}}}`;
+    return `${code}${iterate}=${values[0]};${state}=${values[1]};${control}=${values[2]};while(true){${body}}`;
   }
 }
 
 /** Stands for the start of a return until the words of the function are known. No literal contains it. */
 const LEAVING = '\0(';
 
-function steps(price: number): string {
-  return `if((m.steps-=${price})<0)m.end();`;
+/** A function that needs more of the stack cannot be called at all. */
+const MAX_FRAME_WORDS = 50_000;
+
+/** Returns code that pays for a function or a loop iteration, and meters its size if the price is far below that. */
+function steps(price: number, size: number): string {
+  const work = size > 4 * price + 32 ? `m.work(${Math.ceil(size / 2)});` : '';
+  return `if((m.steps-=${price})<0)m.check();${work}`;
 }
 
 type Instantiate = (
@@ -279,10 +301,11 @@ export interface CompiledChunk {
   readonly main: LuaFunction;
 }
 
-/** `firstPlace`: the number of the chunk's first place. Throws `LuaSyntaxError`. */
-export function compile(source: string, name: string, machine: Machine, firstPlace = 0): CompiledChunk {
+/** Throws `LuaSyntaxError`. */
+export function compile(source: string, machine: Machine, options: CompilerOptions): CompiledChunk {
+  const { name } = options;
   const { tree, parenthesesBefore } = parse(source, name);
-  const compiler = new Compiler(name, firstPlace, parenthesesBefore);
+  const compiler = new Compiler(options, parenthesesBefore);
   const code = `'use strict';return ${compiler.main(tree)}`;
   const instantiate = compileFunction(code, ['m', 'F', 'A', 'T', 'L', 'N']) as Instantiate;
   const main = instantiate(machine, first, all, isTruthy, LuaTable, NOTHING);

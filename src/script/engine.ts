@@ -1,9 +1,10 @@
 /**
  * Runs scripts as Redis 7.0 does. A script sees Lua 5.1, Redis's libraries, `KEYS`, `ARGV`, and commands through its `ScriptHost`.
  *
- * Invariant: what a script does depends on its source, its arguments and its host alone, so that every replica gets the same.
+ * Invariants: a counted run (`meter.ts`) depends on its source, its arguments and its host alone, so that every replica gets the
+ * same result; whatever a script does, the only errors that leave the engine are its own three and those of the host.
  */
-import { MAX_STEPS } from './call-stack.js';
+import { isStackOverflow, type RunOptions } from './call-stack.js';
 import { type CompiledChunk, compile } from './compile.js';
 import { addBase } from './library/base.js';
 import { addBit } from './library/bit.js';
@@ -15,27 +16,32 @@ import { addString } from './library/string.js';
 import { addStruct } from './library/struct.js';
 import { addTable } from './library/table.js';
 import { Machine } from './machine.js';
+import { type Budget, type Meter, ScriptEnded, TOO_MUCH_MEMORY } from './meter.js';
+import { LuaSyntaxError, resetParser } from './parse.js';
 import { LuaTable } from './table.js';
-import { first, LuaError, type LuaValue } from './values.js';
+import { first, LuaError, type LuaFunction, type LuaValue } from './values.js';
 
 /** Compiled scripts that are kept, the latest ones. */
 const MAX_COMPILED = 500;
 
-export interface ScriptCall {
+const CHUNK_NAME = 'user_script';
+
+export interface ScriptCall extends RunOptions {
   /** The SHA-1 of the source, in hex digits. */
   readonly hash: string;
   readonly source: Buffer;
   readonly keys: readonly Buffer[];
   readonly args: readonly Buffer[];
   readonly host: ScriptHost;
-  /** Of the random numbers. */
+  /** Seed for `math.random`. */
   readonly seed: number;
-  /** What it may do; default: `MAX_STEPS`. */
-  readonly steps?: number;
 }
 
 /** A script has failed: the text of the error for the client. */
 export class ScriptFailure extends Error {}
+
+/** Carries an error of the host past the handlers of the engine, which would take it for a failure of the script. */
+class HostError extends Error {}
 
 export class ScriptEngine {
   readonly #machine = new Machine();
@@ -46,6 +52,7 @@ export class ScriptEngine {
 
   constructor() {
     const machine = this.#machine;
+    LuaTable.meter = machine;
     addBase(machine);
     addString(machine);
     addTable(machine);
@@ -58,69 +65,120 @@ export class ScriptEngine {
     machine.globals.lock();
   }
 
-  /** The protocol that the script chose for its replies. */
-  get protocol(): 2 | 3 {
-    return this.#present.protocol;
+  /** What the last script has left, if its run was counted. */
+  get budgetLeft(): Budget {
+    return this.#machine.budgetLeft;
   }
 
-  /** What the last script has left of its steps. */
-  get stepsLeft(): number {
-    return Math.max(0, this.#machine.steps);
-  }
-
-  /** What handling these bytes costs the script that runs. */
-  spendBytes(bytes: number): void {
-    this.#machine.spendBytes(bytes);
+  /** The meter of the running script. */
+  get meter(): Meter {
+    return this.#machine;
   }
 
   get preparedCount(): number {
     return this.#compiled.size;
   }
 
-  isPrepared(hash: string): boolean {
-    return this.#compiled.has(hash);
+  isPrepared(hash: string, level: number): boolean {
+    return this.#compiled.has(hash + level);
   }
 
   /** Compiles a script, or takes it from the latest ones. Throws `LuaSyntaxError`. */
-  prepare(hash: string, source: Buffer): CompiledChunk {
-    const known = this.#compiled.get(hash);
-    this.#compiled.delete(hash);
-    const compiled = known ?? compile(source.toString('latin1'), 'user_script', this.#machine);
-    this.#compiled.set(hash, compiled);
+  prepare(hash: string, source: Buffer, level: number): CompiledChunk {
+    const key = hash + level;
+    const compiled = this.#compiled.get(key) ?? this.#compile(source, level);
+    this.#compiled.delete(key);
+    this.#compiled.set(key, compiled);
     const [oldest] = this.#compiled.keys();
     if (this.#compiled.size > MAX_COMPILED && oldest !== undefined) this.#compiled.delete(oldest);
     return compiled;
   }
 
-  /** Returns the script's first result. Throws `ScriptFailure`, `LuaSyntaxError` or `ScriptEnded`. */
-  run({ hash, source, keys, args, host, seed, steps = MAX_STEPS }: ScriptCall): LuaValue {
-    const { chunk, main } = this.prepare(hash, source);
-    const machine = this.#machine;
-    machine.restart(chunk, steps);
-    this.#random.seed(seed);
-    Object.assign(this.#json, DEFAULT_JSON);
-    this.#present.host = host;
-    this.#present.protocol = 2;
-    const { globals } = machine;
-    globals.set('KEYS', tableOf(keys));
-    globals.set('ARGV', tableOf(args));
+  #compile(source: Buffer, level: number): CompiledChunk {
     try {
-      return first(main());
+      resetParser();
+      return compile(source.toString('latin1'), this.#machine, { name: CHUNK_NAME, firstPlace: 0, level });
     } catch (error) {
-      if (error instanceof LuaError) throw this.#failure(error.value, hash);
-      throw error;
-    } finally {
-      this.#present.host = undefined;
+      if (error instanceof LuaSyntaxError) throw error;
+      const problem = isStackOverflow(error) ? 'chunk has too many syntax levels' : String(error);
+      throw new LuaSyntaxError(`${CHUNK_NAME}:1: ${problem}`, { cause: error });
     }
   }
 
-  #failure(value: LuaValue, hash: string): ScriptFailure {
+  /**
+   * Runs a script, and returns what `convert` makes of its first result within the script's limits. Throws `ScriptFailure`,
+   * `LuaSyntaxError`, `ScriptEnded`, or what the host has thrown.
+   */
+  run<Result>(call: ScriptCall, convert: (value: LuaValue, protocol: 2 | 3) => Result): Result {
+    const { chunk, main } = this.prepare(call.hash, call.source, call.level);
     const machine = this.#machine;
-    const { line } = machine;
-    const given = value instanceof LuaTable ? value.get('err') : undefined;
-    const text = typeof given === 'string' ? given : `ERR ${machine.describe(value)}`;
-    return new ScriptFailure(`${text} script: ${hash}, on @user_script:${line}.`);
+    const { globals } = machine;
+    LuaTable.meter = machine;
+    machine.restart(chunk, call);
+    resetParser();
+    this.#random.seed(call.seed);
+    Object.assign(this.#json, DEFAULT_JSON);
+    this.#present.host = this.#guard(call.host);
+    this.#present.protocol = 2;
+    try {
+      globals.set('KEYS', tableOf(call.keys));
+      globals.set('ARGV', tableOf(call.args));
+      return convert(this.#callMain(main, call.hash), this.#present.protocol);
+    } catch (error) {
+      if (error instanceof HostError) throw error.cause;
+      if (error instanceof ScriptFailure || error instanceof ScriptEnded) throw error;
+      return machine.end(describeCrash(error));
+    } finally {
+      this.#present.host = undefined;
+      // The arguments may be large.
+      globals.set('KEYS', false);
+      globals.set('ARGV', false);
+    }
   }
+
+  #guard(host: ScriptHost): ScriptHost {
+    const guarded = <Result>(call: () => Result): Result => {
+      this.#machine.probeStack();
+      try {
+        return call();
+      } catch (error) {
+        throw error instanceof ScriptEnded ? error : new HostError('the host has failed', { cause: error });
+      }
+    };
+    return {
+      call: (words, protocol) => guarded(() => host.call(words, protocol)),
+      allows: (words) => guarded(() => host.allows(words)),
+    };
+  }
+
+  #callMain(main: LuaFunction, hash: string): LuaValue {
+    try {
+      return first(main());
+    } catch (error) {
+      if (!(error instanceof LuaError)) throw error;
+      const { line } = this.#machine;
+      throw new ScriptFailure(`${this.#describe(error.value)} script: ${hash}, on @${CHUNK_NAME}:${line}.`);
+    }
+  }
+
+  #describe(value: LuaValue): string {
+    const given = value instanceof LuaTable ? value.get('err') : undefined;
+    if (typeof given === 'string') return given;
+    try {
+      return `ERR ${this.#machine.describe(value)}`;
+    } catch (error) {
+      // The `__tostring` of the error value has failed.
+      if (error instanceof LuaError) return 'ERR unknown error';
+      throw error;
+    }
+  }
+}
+
+/** Says why a script is ended for which the runtime has thrown a JavaScript error. The text is the same on every replica. */
+function describeCrash(error: unknown): string {
+  if (isStackOverflow(error)) return 'of a stack overflow';
+  const isTooLarge = error instanceof RangeError && /^Invalid \w+ length|maximum size/.test(error.message);
+  return isTooLarge ? TOO_MUCH_MEMORY : 'the Lua runtime has failed';
 }
 
 function tableOf(values: readonly Buffer[]): LuaTable {

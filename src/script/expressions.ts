@@ -16,11 +16,27 @@ import type {
   UnaryExpression,
 } from 'luaparse';
 import type { Place } from './call-stack.js';
+import { LONG_STRING_BYTES } from './meter.js';
 import { LuaSyntaxError } from './parse.js';
 import type { FunctionScope } from './scope.js';
 
 /** The compiler goes down the stack with what is nested, and so does JavaScript's own. */
 const MAX_DEPTH = 200;
+/** Operands that are nested deeper go through scratch variables (`scope.ts`). */
+const MAX_NESTING_IN_FRAME = 5;
+/** So do those of a call with more arguments, if it is itself an operand. */
+const MAX_OPERANDS_IN_FRAME = 6;
+/** Matches code whose value cannot change and that needs no evaluation. */
+const CONSTANT = /^(?:["\d]|(?:undefined|true|false|v)$)/;
+
+export interface CompilerOptions {
+  /** The name of the chunk in errors. */
+  readonly name: string;
+  /** The number of the chunk's first place. */
+  readonly firstPlace: number;
+  /** The cluster level whose language is compiled. */
+  readonly level: number;
+}
 
 const ARITHMETIC: Readonly<Record<string, string>> = {
   '+': 'add',
@@ -41,7 +57,7 @@ const COMPARISONS: Readonly<Record<string, string>> = {
 
 type Call = CallExpression | TableCallExpression | StringCallExpression;
 
-function isCall(node: Expression | StringCallExpression): node is Call {
+export function isCall(node: Expression | StringCallExpression): node is Call {
   return (
     node.type === 'CallExpression' ||
     node.type === 'TableCallExpression' ||
@@ -64,6 +80,15 @@ function isPrimitive({ type }: Expression): boolean {
   );
 }
 
+function isLongString(node: Expression): boolean {
+  return node.type === 'StringLiteral' && node.value.length > LONG_STRING_BYTES;
+}
+
+function toArray(members: readonly string[], isOpen: boolean): string {
+  const codes = isOpen ? [...members.slice(0, -1), `...m.values(${members.at(-1)})`] : members;
+  return `[${codes.join(',')}]`;
+}
+
 function text(value: string): string {
   return JSON.stringify(value).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');
 }
@@ -71,6 +96,7 @@ function text(value: string): string {
 export abstract class ExpressionCompiler {
   readonly places: Place[] = [];
   protected scope: FunctionScope;
+  protected readonly level: number;
   readonly #name: string;
   readonly #firstPlace: number;
   readonly #parenthesesBefore: ReadonlyMap<number, number>;
@@ -78,11 +104,11 @@ export abstract class ExpressionCompiler {
   #names = 0;
 
   constructor(
-    name: string,
-    firstPlace: number,
+    { name, firstPlace, level }: CompilerOptions,
     parenthesesBefore: ReadonlyMap<number, number>,
     scope: FunctionScope,
   ) {
+    this.level = level;
     this.#name = name;
     this.#firstPlace = firstPlace;
     this.#parenthesesBefore = parenthesesBefore;
@@ -129,9 +155,38 @@ export abstract class ExpressionCompiler {
         `${this.#name}:${node.loc?.start.line ?? 1}: chunk has too many syntax levels`,
       );
     this.#depth++;
+    this.scope.size++;
     const result = compile();
     this.#depth--;
     return result;
+  }
+
+  #nested(node: Expression, compile: () => string): string {
+    const { scope } = this;
+    scope.nesting++;
+    const code = this.deeper(node, compile);
+    scope.nesting--;
+    return code;
+  }
+
+  /** Returns code that evaluates the operands in their order, and then what `build` makes of them. */
+  #operation(operands: readonly string[], build: (operands: readonly string[]) => string): string {
+    const { scope } = this;
+    const maxNesting = operands.length > MAX_OPERANDS_IN_FRAME ? 2 : MAX_NESTING_IN_FRAME;
+    if (scope.nesting <= maxNesting || !operands.some((code) => code.includes('('))) return build(operands);
+    let assignments = '';
+    const names = operands.map((code) => {
+      if (CONSTANT.test(code)) return code;
+      const name = scope.scratch();
+      assignments += `${name}=${code},`;
+      return name;
+    });
+    return `(${assignments}${build(names)})`;
+  }
+
+  /** Returns code that calls a helper or a method of the machine. */
+  #invoke(helper: string, ...operands: readonly (string | number)[]): string {
+    return this.#operation(operands.map(String), (codes) => `${helper}(${codes.join(',')})`);
   }
 
   /** Can the expression give several values? Not in parentheses. `isFirst`: of a call's arguments, behind its parenthesis. */
@@ -143,7 +198,7 @@ export abstract class ExpressionCompiler {
 
   /** Code for one value. */
   protected value(node: Expression): string {
-    return this.deeper(node, () => this.#value(node));
+    return this.#nested(node, () => this.#value(node));
   }
 
   #value(node: Expression): string {
@@ -172,18 +227,28 @@ export abstract class ExpressionCompiler {
         return this.#binary(node);
       case 'LogicalExpression': {
         const left = this.#temporary();
-        const test = `T(${left}=${this.value(node.left)})`;
+        const test = `${left}=${this.value(node.left)},T(${left})`;
         const right = this.value(node.right);
         return node.operator === 'and' ? `(${test}?${right}:${left})` : `(${test}?${left}:${right})`;
       }
       case 'MemberExpression':
         scope.price += 2;
-        return `m.index(${this.value(node.base)},${text(node.identifier.name)},${this.place(node, node.base)})`;
+        return this.#invoke(
+          'm.index',
+          this.value(node.base),
+          text(node.identifier.name),
+          this.place(node, node.base),
+        );
       case 'IndexExpression':
         scope.price += 2;
-        return `m.index(${this.value(node.base)},${this.value(node.index)},${this.place(node, node.base)})`;
+        return this.#invoke(
+          'm.index',
+          this.value(node.base),
+          this.value(node.index),
+          this.place(node, node.base),
+        );
       default:
-        return `F(${this.call(node)})`;
+        return this.#invoke('F', this.call(node));
     }
   }
 
@@ -207,17 +272,19 @@ export abstract class ExpressionCompiler {
   }
 
   /** Code for an array with the values of a list. */
-  protected list(nodes: readonly Expression[], areArguments = false): string {
-    const last = nodes.at(-1);
-    const isOpen = this.isOpen(last, areArguments && nodes.length === 1);
-    const single = (isOpen ? nodes.slice(0, -1) : nodes).map((node) => this.value(node));
-    if (isOpen) single.push(`...A(${this.several(last)})`);
-    return `[${single.join(',')}]`;
+  protected list(nodes: readonly Expression[]): string {
+    const isOpen = this.isOpen(nodes.at(-1));
+    return toArray(this.#members(nodes, isOpen), isOpen);
+  }
+
+  /** `isOpen`: the last member gives all its values. */
+  #members(nodes: readonly Expression[], isOpen: boolean): string[] {
+    return nodes.map((node, i) => (isOpen && i === nodes.length - 1 ? this.several(node) : this.value(node)));
   }
 
   /** Code for a condition: a boolean of JavaScript. */
   protected condition(node: Expression): string {
-    return this.deeper(node, () => {
+    return this.#nested(node, () => {
       if (node.type === 'LogicalExpression') {
         const operator = node.operator === 'and' ? '&&' : '||';
         return `(${this.condition(node.left)}${operator}${this.condition(node.right)})`;
@@ -225,7 +292,7 @@ export abstract class ExpressionCompiler {
       const isBoolean =
         (node.type === 'UnaryExpression' && node.operator === 'not') ||
         (node.type === 'BinaryExpression' && /^[=~<>]/.test(node.operator));
-      return isBoolean ? this.value(node) : `T(${this.value(node)})`;
+      return isBoolean ? this.value(node) : this.#invoke('T', this.value(node));
     });
   }
 
@@ -235,7 +302,7 @@ export abstract class ExpressionCompiler {
     if (operator === 'not') return `!${this.condition(argument)}`;
     if (operator === '-' && argument.type === 'NumericLiteral') return `(-${this.value(argument)})`;
     const method = operator === '#' ? 'length' : 'negate';
-    return `m.${method}(${this.value(argument)},${this.place(node, argument)})`;
+    return this.#invoke(`m.${method}`, this.value(argument), this.place(node, argument));
   }
 
   #binary(node: BinaryExpression): string {
@@ -246,14 +313,15 @@ export abstract class ExpressionCompiler {
     const right = this.value(node.right);
     if (operator === '==' || operator === '~=') {
       const negation = operator === '==' ? '' : '!';
-      const isSimple = isPrimitive(node.left) || isPrimitive(node.right);
-      return isSimple
-        ? `(${left}${negation === '' ? '=' : '!'}==${right})`
-        : `${negation}m.equals(${left},${right})`;
+      if (isLongString(node.left) || isLongString(node.right))
+        return negation + this.#invoke('m.rawEquals', left, right);
+      if (!isPrimitive(node.left) && !isPrimitive(node.right))
+        return negation + this.#invoke('m.equals', left, right);
+      return negation + this.#operation([left, right], ([a, b]) => `(${a}===${b})`);
     }
     const comparison = COMPARISONS[operator];
-    if (comparison !== undefined) return `m.${comparison}(${left},${right},${this.place(node)})`;
-    return `m.${ARITHMETIC[operator]}(${left},${right},${this.place(node, node.left, node.right)})`;
+    if (comparison !== undefined) return this.#invoke(`m.${comparison}`, left, right, this.place(node));
+    return this.#invoke(`m.${ARITHMETIC[operator]}`, left, right, this.place(node, node.left, node.right));
   }
 
   /** Code for a table. Values are put into it in the order in which they are written. */
@@ -263,10 +331,11 @@ export abstract class ExpressionCompiler {
     const open = last?.type === 'TableValue' && this.isOpen(last.value) ? last.value : undefined;
     const listed: string[] = [];
     const steps: string[] = [];
-    const isMixed =
-      fields.some(({ type }) => type === 'TableValue') && fields.some(({ type }) => type !== 'TableValue');
-    let setters = '';
-    let keyed = 0;
+    const setters: string[] = [];
+    const hasKeys = fields.some(({ type }) => type !== 'TableValue');
+    const isMixed = hasKeys && fields.some(({ type }) => type === 'TableValue');
+    // A chain of calls would be as deep as the table is long, for V8's compiler too.
+    const table = hasKeys ? this.scope.scratch() : '';
     for (const field of open === undefined ? fields : fields.slice(0, -1)) {
       let value = this.value(field.value);
       if (isMixed) {
@@ -278,19 +347,29 @@ export abstract class ExpressionCompiler {
         listed.push(value);
         continue;
       }
-      keyed++;
-      const key = field.type === 'TableKeyString' ? text(field.key.name) : this.value(field.key);
-      setters += field.type === 'TableKeyString' ? `.with(${key},${value})` : `.withKey(m,${key},${value})`;
+      setters.push(
+        field.type === 'TableKeyString'
+          ? this.#invoke(`${table}.with`, text(field.key.name), value)
+          : this.#operation(
+              [this.value(field.key), value],
+              (codes) => `${table}.withKey(m,${codes.join(',')})`,
+            ),
+      );
     }
-    const list = `[${listed.join(',')}]`;
+    const keyed = setters.length;
     const made =
-      open === undefined ? `new L(${list},${keyed})` : `m.tableOf(${list},${this.several(open)},${keyed})`;
-    return `(${[...steps, `${made}${setters}`].join(',')})`;
+      open === undefined
+        ? this.#operation(listed, (codes) => `new L([${codes.join(',')}],${keyed})`)
+        : this.#operation(
+            [...listed, this.several(open)],
+            (codes) => `m.tableOf([${codes.slice(0, -1).join(',')}],${codes.at(-1)},${keyed})`,
+          );
+    return `(${[...steps, hasKeys ? `${table}=${made}` : made, ...setters].join(',')})`;
   }
 
   /** Code for a call, with all that it returns. */
-  protected call(node: Call): string {
-    return this.deeper(node, () => {
+  protected call(node: Call, isTail = false): string {
+    return this.#nested(node, () => {
       this.scope.price += 3;
       const args = argumentsOf(node);
       let callee: string;
@@ -300,19 +379,28 @@ export abstract class ExpressionCompiler {
         const name = this.#temporary();
         receiver = [name];
         this.scope.price += 2;
-        callee = `m.index(${name}=${this.value(base)},${text(identifier.name)},${this.place(node.base, base)})`;
+        callee = `(${name}=${this.value(base)},m.index(${name},${text(identifier.name)},${this.place(node.base, base)}))`;
       } else callee = this.value(node.base);
       const place = this.place(node.base, node.base);
-      callee = `m.callee(${callee},${place})`;
-      if (this.isOpen(args.at(-1), node.type === 'CallExpression' && args.length === 1)) {
-        const list = this.list(args, node.type === 'CallExpression');
-        return `m.spread(${callee},${place},${receiver.length === 0 ? list : `[${receiver.join(',')},...${list}]`})`;
-      }
-      const codes = args.map((one) => this.value(one));
+      callee = this.#invoke('m.callee', callee, place);
+      const isOpen = this.isOpen(args.at(-1), node.type === 'CallExpression' && args.length === 1);
+      const codes = this.#members(args, isOpen);
+      // A library function converts each argument.
+      this.scope.size += 4 * codes.length;
+      if (isOpen || isTail)
+        return this.#operation(
+          [callee, ...receiver, ...codes],
+          ([called, ...rest]) =>
+            `m.${isTail ? 'tailCall' : 'spread'}(${called},${place},${toArray(rest, isOpen)})`,
+        );
       // The place of the call itself, after those of calls in its arguments.
-      if (codes.some((code) => code.includes('m.callee('))) codes.push(`m.at(${place},${codes.pop()})`);
+      if (codes.some((code) => code.includes('m.callee(')))
+        codes.push(this.#invoke('m.at', place, codes.pop()!));
       this.scope.words = Math.max(this.scope.words, 24 + 2 * codes.length);
-      return `${callee}(${[...receiver, ...codes].join(',')})`;
+      return this.#operation(
+        [callee, ...receiver, ...codes],
+        ([called, ...rest]) => `${called}(${rest.join(',')})`,
+      );
     });
   }
 }

@@ -1,5 +1,6 @@
 /** The operators of Lua 5.1, on which compiled scripts run. */
-import { CallStack, type Chunk, IN_LIBRARY, MAX_STEPS, STEP_BYTES } from './call-stack.js';
+import { CallStack, type Chunk, IN_LIBRARY, type RunOptions } from './call-stack.js';
+import { STEP_BYTES } from './meter.js';
 import { numberText, parseNumber } from './number-text.js';
 import { LuaTable } from './table.js';
 import { all, isTruthy, type LuaResult, type LuaValue, typeName } from './values.js';
@@ -17,8 +18,8 @@ export class Machine extends CallStack {
   readonly globals = new LuaTable();
   readonly #addresses = new Map<object, number>();
 
-  override restart(chunk: Chunk, steps: number): void {
-    super.restart(chunk, steps);
+  override restart(chunk: Chunk, options: RunOptions): void {
+    super.restart(chunk, options);
     this.#addresses.clear();
   }
 
@@ -186,14 +187,20 @@ export class Machine extends CallStack {
   concatenate(left: LuaValue, right: LuaValue, place: number): LuaValue {
     const [leftText, rightText] = [this.toText(left), this.toText(right)];
     if (leftText !== undefined && rightText !== undefined) {
-      // The engine copies the bytes when they are read, which is paid for then.
-      if (leftText.length + rightText.length > MAX_STEPS * STEP_BYTES) this.end();
-      return leftText + rightText;
+      this.checkLength(leftText.length + rightText.length);
+      return this.noteRope(leftText + rightText);
     }
     const handler = this.metamethod(left, '__concat') ?? this.metamethod(right, '__concat');
     if (handler !== undefined) return this.handle(place, handler, left, right);
     const operand = leftText === undefined ? 0 : 1;
     throw this.wrongType(place, 'concatenate', operand === 0 ? left : right, operand);
+  }
+
+  /** Compares without metamethods. */
+  rawEquals(left: LuaValue, right: LuaValue): boolean {
+    if (typeof left === 'string' && typeof right === 'string' && left.length === right.length)
+      this.scan(left.length);
+    return left === right;
   }
 
   equals(left: LuaValue, right: LuaValue): boolean {
@@ -213,6 +220,8 @@ export class Machine extends CallStack {
     if (typeof left === 'string' && typeof right === 'string') {
       if (left.length > STEP_BYTES && right.length > STEP_BYTES)
         this.spendBytes(Math.min(left.length, right.length));
+      this.flatten(left);
+      this.flatten(right);
       return compare(left, right);
     }
     const outcome = this.#compareByHandler(left, right, event);

@@ -94,7 +94,7 @@ export function numberText(value: number, precision: number): string {
   return value < 0 ? `-${general(-value, precision)}` : general(value, precision);
 }
 
-const DECIMAL = /^[ \t-\r]*([+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?)[ \t-\r]*$/;
+const DECIMAL = /^[ \t-\r]*([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)[ \t-\r]*$/;
 const HEXADECIMAL = /^[ \t-\r]*([+-]?)0[xX]([0-9a-fA-F]*)(?:\.([0-9a-fA-F]*))?(?:[pP]([+-]?\d+))?[ \t-\r]*$/;
 const WORD = /^[ \t-\r]*([+-]?)(inf|infinity|nan)[ \t-\r]*$/i;
 

@@ -32,11 +32,26 @@ export interface Parsed {
 
 export class LuaSyntaxError extends Error {}
 
-/** `name`: of the script, for errors. */
+/** Whether the last parse ran to its end, which leaves luaparse in a known state. */
+let isParserClean = false;
+
+/**
+ * luaparse keeps its lookahead token between parses, and quotes it in errors of the lexer. Without a reset the text of such an
+ * error would depend on what this node has parsed before.
+ */
+export function resetParser(): void {
+  if (!isParserClean) parseLua('', OPTIONS);
+  isParserClean = true;
+}
+
+/** `name` is the name of the script in errors. */
 export function parse(source: string, name: string): Parsed {
   try {
+    isParserClean = false;
     const parenthesesBefore = checkDepth(source, name);
-    return { tree: parseLua(source, OPTIONS), parenthesesBefore };
+    const tree = parseLua(source, OPTIONS);
+    isParserClean = true;
+    return { tree, parenthesesBefore };
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     const [, line = '1', , text = ''] = /^\[(\d+):(\d+)\] ([\s\S]*)$/.exec(error.message) ?? [];

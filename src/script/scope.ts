@@ -2,7 +2,14 @@
  * What the compiler knows of the function that it compiles: its variables, and the prices of its code.
  *
  * Each variable has a name of its own in the code, so that no text of a script gets there, and nothing is hidden by an inner block.
+ *
+ * V8 gives each variable and each pending operand a slot in the stack frame. To keep a frame close to its `words`, the compiler puts
+ * the operands of deep or wide expressions into scratch variables, of which all but the first few live on the heap.
  */
+
+/** Scratch variables that stay in the stack frame. */
+const SCRATCH_IN_FRAME = 10;
+
 export interface Variable {
   /** In the code. */
   readonly id: string;
@@ -20,6 +27,13 @@ export class FunctionScope {
   price = 0;
   /** What a call takes of the stack. */
   words = 24;
+  /** The syntax nodes and variables of the same code as `price`. Level 1 has no price for literals, variables and assignments. */
+  size = 0;
+  /** The depth of the expression that is being compiled, within its statement. */
+  nesting = 0;
+  /** The scratch variables that the present statement and those around it use. */
+  scratchInUse = 0;
+  #scratchCount = 0;
 
   constructor(parent: FunctionScope | undefined, isVariadic: boolean) {
     this.parent = parent;
@@ -37,7 +51,30 @@ export class FunctionScope {
   declare(name: string, id: string): string {
     this.#blocks.at(-1)!.set(name, { id, owner: this });
     this.words += 2;
+    this.size++;
     return id;
+  }
+
+  /** Returns a variable that is reserved until the end of the present statement. */
+  scratch(): string {
+    this.size++;
+    this.#scratchCount = Math.max(this.#scratchCount, ++this.scratchInUse);
+    return `s${this.scratchInUse - 1}`;
+  }
+
+  /** The slots that each call has to initialize. */
+  get slotCount(): number {
+    return this.words + this.#scratchCount;
+  }
+
+  /** Returns the code that declares temporaries and scratch variables. */
+  declarations(): string {
+    const scratch = Array.from({ length: this.#scratchCount }, (_, i) => `s${i}`);
+    const names = [...this.temporaries, ...scratch];
+    const onHeap = scratch.slice(SCRATCH_IN_FRAME);
+    // V8 keeps a variable on the heap when a closure refers to it, even one that is never created.
+    const capture = onHeap.length === 0 ? '' : `if(0)(()=>[${onHeap.join(',')}]);`;
+    return names.length === 0 ? '' : `let ${names.join(',')};${capture}`;
   }
 
   find(name: string): Variable | undefined {

@@ -8,7 +8,15 @@
  * order of a walk depends on what was done with the table alone.
  */
 import type { Machine } from './machine.js';
+import { LONG_STRING_BYTES, Meter } from './meter.js';
 import type { LuaValue } from './values.js';
+
+/** V8 hashes longer strings by their length alone, so a lookup may compare the key with all others of that length. */
+const MAX_HASHED_BYTES = 16_383;
+/** Shorter walks over a table are not metered. */
+const FREE_SLOTS = 16;
+/** Lua's `MAX_INT`. */
+const MAX_INT = 2 ** 31 - 3;
 
 function isIndex(key: LuaValue): key is number {
   return typeof key === 'number' && key >= 1 && key <= 2 ** 26 && Number.isInteger(key);
@@ -20,6 +28,9 @@ function exponentOf(count: number): number {
 }
 
 export class LuaTable {
+  /** The meter of the running script. It is static so that a table needs no field for it. */
+  static meter = new Meter();
+
   metatable: LuaTable | undefined = undefined;
   /** Of the library: it can be read only. */
   isReadonly = false;
@@ -31,6 +42,8 @@ export class LuaTable {
   #values: LuaValue[] = [];
   /** How many keys the hash part holds before the table must grow. */
   #room = 0;
+  /** Keys that are longer than `MAX_HASHED_BYTES`. */
+  #unhashedKeys = 0;
 
   /** `list`: becomes the array part. `keyed`: the number of other keys to make room for. */
   constructor(list: LuaValue[] = [], keyed = 0) {
@@ -48,8 +61,16 @@ export class LuaTable {
       const list = this.#list;
       if (key >= 1 && key <= list.length && Number.isInteger(key)) return list[key - 1];
     }
-    const position = this.#positions?.get(key);
+    const position = this.#find(key);
     return position === undefined ? undefined : this.#values[position];
+  }
+
+  #find(key: LuaValue): number | undefined {
+    if (typeof key === 'string' && key.length > LONG_STRING_BYTES) {
+      LuaTable.meter.flatten(key);
+      LuaTable.meter.scan(key.length * (key.length > MAX_HASHED_BYTES ? 1 + this.#unhashedKeys / 16 : 1));
+    }
+    return this.#positions?.get(key);
   }
 
   /** The key is neither nil nor NaN. */
@@ -61,7 +82,7 @@ export class LuaTable {
         return;
       }
     }
-    const position = this.#positions?.get(key);
+    const position = this.#find(key);
     if (position !== undefined) this.#values[position] = value;
     else if (value !== undefined) this.#add(key, value);
   }
@@ -74,6 +95,7 @@ export class LuaTable {
         return;
       }
     }
+    if (typeof key === 'string' && key.length > MAX_HASHED_BYTES) this.#unhashedKeys++;
     this.#positions ??= new Map();
     this.#positions.set(key, this.#keys.length);
     this.#keys.push(key);
@@ -83,6 +105,8 @@ export class LuaTable {
   /** Makes room for one more key: the array part gets the largest size of which more than half is used. */
   #grow(added: LuaValue): void {
     const list = this.#list;
+    const slots = list.length + this.#keys.length;
+    if (slots > FREE_SLOTS) LuaTable.meter.work(slots >> 1, 24 * list.length + 96 * this.#keys.length);
     /** How many indices there are up to each power of two and above the one before. */
     const counts: number[] = [];
     let listed = 0;
@@ -128,8 +152,10 @@ export class LuaTable {
     while (list.length < listSize) list.push(undefined);
     this.#room = hashed === 0 ? 0 : 2 ** exponentOf(hashed);
     this.#positions = undefined;
+    this.#unhashedKeys = 0;
     this.#keys = [];
     this.#values = [];
+    LuaTable.meter.work(8 * keys.length);
     for (const [i, value] of left.entries()) if (value !== undefined) this.set(listSize + i + 1, value);
     for (let i = 0; i < keys.length; i++) if (values[i] !== undefined) this.set(keys[i], values[i]);
   }
@@ -152,18 +178,33 @@ export class LuaTable {
   }
 
   #lengthBeyond(size: number): number {
+    const { meter } = LuaTable;
+    // Level 1 goes on doubling as long as numbers allow it.
+    const limit = meter.clusterLevel >= 2 ? MAX_INT : Number.MAX_VALUE;
     let present = size;
     let absent = size + 1;
     while (this.get(absent) !== undefined) {
       present = absent;
       absent *= 2;
+      if (absent > limit) return this.#firstBorder();
+      meter.work(8);
     }
     while (absent - present > 1) {
       const middle = Math.floor((present + absent) / 2);
+      // Above 2^53 there may be no number between the two.
+      if (!(present < middle && middle < absent)) return this.#firstBorder();
       if (this.get(middle) === undefined) absent = middle;
       else present = middle;
     }
     return present;
+  }
+
+  /** Lua falls back to this linear search for a table that defeats the binary one. */
+  #firstBorder(): number {
+    let length = 0;
+    while (this.get(length + 1) !== undefined) length++;
+    LuaTable.meter.work(length);
+    return length;
   }
 
   /** The key after this one in a walk, which begins with nil, and its value; undefined at the end; null: there is no such key. */
@@ -172,15 +213,20 @@ export class LuaTable {
     let position = 0;
     if (isIndex(key) && key <= list.length) position = key;
     else if (key !== undefined) {
-      const found = this.#positions?.get(key);
+      const found = this.#find(key);
       if (found === undefined) return null;
       position = list.length + found + 1;
     }
-    for (; position < list.length; position++)
-      if (list[position] !== undefined) return [position + 1, list[position]];
-    for (let i = position - list.length; i < this.#keys.length; i++)
-      if (this.#values[i] !== undefined) return [this.#keys[i], this.#values[i]];
-    return undefined;
+    const start = position;
+    const end = list.length + this.#keys.length;
+    while (position < list.length && list[position] === undefined) position++;
+    if (position >= list.length)
+      while (position < end && this.#values[position - list.length] === undefined) position++;
+    if (position - start > FREE_SLOTS) LuaTable.meter.work((position - start) >> 2);
+    if (position < list.length) return [position + 1, list[position]];
+    return position < end
+      ? [this.#keys[position - list.length], this.#values[position - list.length]]
+      : undefined;
   }
 
   /** Sets a field of a table that the engine itself makes. */

@@ -54,7 +54,8 @@ export class LuaError extends Error {
   readonly value: LuaValue;
 
   constructor(value: LuaValue) {
-    super(typeof value === 'string' ? value : `(error object is a ${typeName(value)} value)`);
+    // The value may be a huge string, which a message would copy.
+    super('a script has raised an error');
     this.value = value;
   }
 }

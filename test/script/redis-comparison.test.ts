@@ -5,6 +5,7 @@ import { effort } from '../support/effort.js';
 import { type RedisServer, startRedisServer } from '../support/redis-server.js';
 import { seededRandom } from '../support/seeded-random.js';
 import { randomProgram } from './random-programs.js';
+import { randomStatements } from './random-statements.js';
 import { ScriptWorld, shownByRedis } from './script-world.js';
 
 let redis: RedisServer;
@@ -37,5 +38,6 @@ describe('scripts do what they do in Redis', () => {
     const random = seededRandom(7);
     const pick = (bound: number) => Math.floor(random() * 2 ** 32) % bound;
     await expectSame(Array.from({ length: effort(500) }, () => randomProgram(pick)));
+    await expectSame(Array.from({ length: effort(150) }, () => randomStatements(pick)));
   });
 });

@@ -1,4 +1,6 @@
 /** Runs scripts on a state machine, as EVAL does, and shows replies as text, for comparison with a real Redis. */
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
+import type { TimeLimit } from '../../src/script/meter.js';
 import { commandByName } from '../../src/store/registry.js';
 import {
   DoubleReply,
@@ -16,9 +18,12 @@ import { bucketOf, bytes, TestMachine, type Word } from '../support/test-machine
 
 export class ScriptWorld {
   readonly store: TestMachine;
+  readonly #level: number;
 
-  constructor(bucket = bucketOf(0)) {
+  constructor(bucket = bucketOf(0), level = HIGHEST_LEVEL, timeLimit?: TimeLimit) {
     this.store = new TestMachine({ buckets: [bucket] });
+    this.store.machine.scripts.timeLimit = timeLimit;
+    this.#level = level;
   }
 
   run(
@@ -29,7 +34,7 @@ export class ScriptWorld {
   ): Reply {
     const source = Buffer.from(script, 'latin1');
     const hash = hashOf(source);
-    const wrong = checkSource(hash, source);
+    const wrong = checkSource(hash, source, this.#level);
     if (wrong !== undefined) return wrong;
     const call = encodeCall({
       routingKey: bytes(keys[0] ?? 'a'),
@@ -39,7 +44,16 @@ export class ScriptWorld {
       args: args.map(bytes),
       rights,
     });
-    return this.store.write(commandByName('quoin.eval')!, call);
+    return this.write('quoin.eval', call);
+  }
+
+  /** Applies one command in an entry of this world's level. */
+  write(name: string, args: readonly Buffer[]): Reply {
+    const { store } = this;
+    const sequence = ++store.sequence;
+    const stamp = { session: '0123456789abcdef', sequence, acknowledgedBelow: sequence };
+    store.builder.add(stamp, store.bucketId, commandByName(name)!, args);
+    return store.apply(store.builder.take(store.nowMs, this.#level))[0]!;
   }
 
   /** What a script returns, as text. */

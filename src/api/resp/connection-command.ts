@@ -45,6 +45,7 @@ export interface ConnectionCommand extends CommandShape {
     client: ClientSession,
     args: readonly Buffer[],
     sharedKey: Buffer | undefined,
+    server: ServerState,
   ): StoreCall | ErrorReply;
   /**
    * Returns the reply, or a Promise of it: then nothing more of this connection is read until the Promise settles. `args`: the

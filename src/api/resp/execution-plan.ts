@@ -58,7 +58,7 @@ export class ExecutionPlan implements ReplyTransform {
       const own = entry instanceof ConnectionCommandEntry ? entry.command : undefined;
       const call =
         definition === undefined
-          ? own?.toStore?.(client, args, sharedKey)
+          ? own?.toStore?.(client, args, sharedKey, server)
           : { definition, args: server.settings.argumentsFor(definition, args) };
       if (call === undefined) return command;
       if (call instanceof ErrorReply) return call;

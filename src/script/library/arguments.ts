@@ -24,7 +24,14 @@ export function tableOf(machine: Machine, args: readonly LuaValue[], position: n
   throw wrongType(machine, args, position, 'table');
 }
 
+/** Returns a string argument whose bytes the caller is about to read. */
 export function textOf(machine: Machine, args: readonly LuaValue[], position: number): string {
+  const text = checkString(machine, args, position);
+  machine.flatten(text);
+  return text;
+}
+
+export function checkString(machine: Machine, args: readonly LuaValue[], position: number): string {
   const text = machine.toText(args[position - 1]);
   if (text === undefined) throw wrongType(machine, args, position, 'string');
   return text;

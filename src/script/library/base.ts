@@ -1,20 +1,11 @@
 /** The global functions of Lua 5.1 that Redis has. `load` and `loadstring` compile with the same compiler. */
 
-import { MAX_VALUES } from '../call-stack.js';
 import { compile } from '../compile.js';
+import { SCRIPT_LIMITS } from '../limits.js';
 import type { Machine } from '../machine.js';
 import { LuaSyntaxError } from '../parse.js';
 import { LuaTable } from '../table.js';
-import {
-  all,
-  first,
-  isTruthy,
-  LuaError,
-  type LuaResult,
-  type LuaValue,
-  NOTHING,
-  typeName,
-} from '../values.js';
+import { first, isTruthy, LuaError, type LuaResult, type LuaValue, NOTHING, typeName } from '../values.js';
 import { anyOf, fill, integerOf, numberOf, tableOf, textOf, wrongType } from './arguments.js';
 
 /** What scripts get in place of the memory in use, which differs between replicas. */
@@ -35,11 +26,11 @@ export function addBase(machine: Machine): void {
   };
   const load = (source: string, name: string): LuaResult => {
     machine.spend((source.length + 100) * STEPS_TO_COMPILE);
-    const chunk = { name, places: [] };
+    // The parser cannot be interrupted.
+    if (source.length > SCRIPT_LIMITS.maxLoadedChunkBytes) return [undefined, `${name}: chunk is too long`];
+    const level = machine.clusterLevel;
     try {
-      const { chunk: compiled, main } = compile(source, name, machine, machine.addChunk(chunk));
-      machine.replaceChunk(chunk, compiled);
-      return main;
+      return machine.addChunk((firstPlace) => compile(source, machine, { name, firstPlace, level })).main;
     } catch (error) {
       if (error instanceof LuaSyntaxError) return [undefined, error.message];
       throw error;
@@ -54,7 +45,8 @@ export function addBase(machine: Machine): void {
     error: (value, level) => {
       const depth = level === undefined ? 1 : (machine.toNumber(level) ?? 1);
       const isText = typeof value === 'string' || typeof value === 'number';
-      throw new LuaError(isText && depth > 0 ? `${machine.where(depth)}${machine.toText(value)}` : value);
+      if (!(isText && depth > 0)) throw new LuaError(value);
+      throw new LuaError(machine.noteRope(`${machine.where(depth)}${machine.toText(value)}`));
     },
     gcinfo: () => COLLECTED_KB,
     getmetatable: (...args) => {
@@ -68,20 +60,21 @@ export function addBase(machine: Machine): void {
         const part = first(machine.call(read));
         if (part === undefined || part === '') break;
         if (typeof part !== 'string') throw machine.error('reader function must return a string');
+        machine.checkLength(source.length + part.length);
         source += part;
       }
-      return load(source, chunkName(machine.toText(name) ?? '=(load)'));
+      return load(source, chunkName(machine, machine.toText(name) ?? '=(load)'));
     },
     loadstring: (...args) => {
       const source = textOf(machine, args, 1);
-      return load(source, chunkName(machine.toText(args[1]) ?? source));
+      return load(source, chunkName(machine, machine.toText(args[1]) ?? source));
     },
     next,
     pairs: (...args) => [next, tableOf(machine, args, 1), undefined],
     pcall: (...args) => {
       const called = anyOf(machine, args, 1);
       return machine.protect(
-        () => [true, ...all(machine.call(called, ...args.slice(1)))],
+        () => [true, ...machine.values(machine.call(called, args.slice(1)))],
         // As Redis does it: an error of a command is caught as its text.
         (error) => [
           false,
@@ -89,7 +82,7 @@ export function addBase(machine: Machine): void {
         ],
       );
     },
-    rawequal: (left, right) => left === right,
+    rawequal: (left, right) => machine.rawEquals(left, right),
     rawget: (...args) => tableOf(machine, args, 1).get(args[1]),
     rawset: (...args) => {
       const table = tableOf(machine, args, 1);
@@ -121,6 +114,7 @@ export function addBase(machine: Machine): void {
       if (base === 10) return machine.toNumber(anyOf(machine, args, 1));
       const text = textOf(machine, args, 1);
       if (base < 2 || base > 36) throw machine.argumentError(2, 'base out of range');
+      machine.work(4 * text.length);
       return parseWhole(text, base);
     },
     tostring: (...args) => machine.describe(anyOf(machine, args, 1)),
@@ -130,17 +124,21 @@ export function addBase(machine: Machine): void {
       const from = integerOf(machine, args, 2, 1);
       const to = args[2] === undefined ? table.length() : numberOf(machine, args, 3);
       if (from > to) return NOTHING;
-      if (to - from >= MAX_VALUES) throw machine.error('too many results to unpack');
+      if (to - from >= machine.maxResults) throw machine.error('too many results to unpack');
       const values: LuaValue[] = [];
-      for (let i = from; i <= to; i++) values.push(table.get(i));
+      for (let i = from; i <= to; i++) {
+        // Past 2^53 the index would never advance.
+        if (i + 1 === i) throw machine.error('too many results to unpack');
+        values.push(table.get(i));
+      }
       machine.spend(values.length);
       return values;
     },
     xpcall: (...args) => {
       if (args.length < 2) throw wrongType(machine, args, 2, 'value');
       return machine.protect(
-        () => [true, ...all(machine.call(args[0]))],
-        (error) => [false, ...all(machine.call(args[1], error))],
+        () => [true, ...machine.values(machine.call(args[0]))],
+        (error) => [false, ...machine.values(machine.call(args[1], [error]))],
       );
     },
   });
@@ -156,9 +154,10 @@ export function addBase(machine: Machine): void {
 }
 
 /** The name of a chunk in errors: `=name`, `@file` or its source. */
-function chunkName(given: string): string {
+function chunkName(machine: Machine, given: string): string {
+  machine.flatten(given);
   if (/^[=@]/.test(given)) return given.slice(1, 60);
-  const [line = ''] = given.split('\n');
+  const [line = ''] = given.slice(0, 64).split('\n');
   const isWhole = line.length === given.length && line.length < 45;
   return isWhole ? `[string "${line}"]` : `[string "${line.slice(0, 42)}..."]`;
 }
@@ -169,8 +168,9 @@ function parseWhole(text: string, base: number): number | undefined {
   const given = base === 16 ? digits : (/^[ \t-\r]*[+-]?([0-9a-zA-Z]+)/.exec(text)?.[1] ?? '');
   if (sign === undefined || given === '') return undefined;
   let value = 0;
-  for (const digit of given.toLowerCase()) {
-    const worth = Number.parseInt(digit, 36);
+  for (let i = 0; i < given.length; i++) {
+    const code = given.charCodeAt(i);
+    const worth = code <= 0x39 ? code - 0x30 : (code | 0x20) - 0x57;
     if (worth >= base) return undefined;
     value = value * base + worth;
   }

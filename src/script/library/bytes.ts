@@ -2,6 +2,12 @@
 
 /** The lowest bytes of a whole number. */
 export function integerBytes(value: bigint | number, size: number, isLittle = false): string {
+  if (size <= 4 && typeof value === 'number' && Number.isSafeInteger(value)) {
+    let text = '';
+    for (let i = 0; i < size; i++)
+      text += String.fromCharCode((value >> (8 * (isLittle ? i : size - 1 - i))) & 255);
+    return text;
+  }
   const hex = BigInt.asUintN(8 * size, BigInt(value))
     .toString(16)
     .padStart(2 * size, '0');
@@ -16,6 +22,12 @@ export function readInteger(
   isSigned: boolean,
   isLittle = false,
 ): number {
+  if (size <= 6 && at >= 0 && Number.isInteger(at)) {
+    let sum = 0;
+    for (let i = 0; i < size; i++) sum = 256 * sum + text.charCodeAt(at + (isLittle ? size - 1 - i : i));
+    const range = 256 ** size;
+    return isSigned && size > 0 && sum >= range / 2 ? sum - range : sum;
+  }
   const bytes = Buffer.from(text.slice(at, at + size), 'latin1');
   const value = BigInt(`0x${(isLittle ? bytes.reverse() : bytes).toString('hex')}`);
   return Number(isSigned ? BigInt.asIntN(8 * size, value) : value);

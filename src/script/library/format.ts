@@ -3,6 +3,7 @@ import type { Machine } from '../machine.js';
 import { decimal, general, scientific, unusualText } from '../number-text.js';
 import type { LuaValue } from '../values.js';
 import { numberOf, textOf } from './arguments.js';
+import { ByteReplacer } from './string-builder.js';
 
 interface Directive {
   readonly flags: string;
@@ -15,6 +16,9 @@ const STEPS_OF_DIRECTIVE = 50;
 const DIRECTIVE = /^([-+ #0]*)(\d*)(?:\.(\d*))?([\s\S]?)/;
 /** Without a precision, `%s` copies strings of this length whole; shorter ones end at a zero, as in C. */
 const COPIED_LENGTH = 100;
+const QUOTING = new ByteReplacer(/["\\\n\r\0]/, (character) =>
+  character === '\r' ? '\\r' : character === '\0' ? '\\000' : `\\${character}`,
+);
 
 export function format(machine: Machine, args: readonly LuaValue[]): string {
   const template = textOf(machine, args, 1);
@@ -26,6 +30,7 @@ export function format(machine: Machine, args: readonly LuaValue[]): string {
     if (percent === -1) return text + template.slice(at);
     text += template.slice(at, percent);
     if (template[percent + 1] === '%') {
+      machine.work(8);
       text += '%';
       at = percent + 2;
       continue;
@@ -73,11 +78,12 @@ function print(machine: Machine, args: readonly LuaValue[], position: number, di
     case 'G':
       return fraction(numberOf(machine, args, position), directive);
     case 'q':
-      return quoted(textOf(machine, args, position));
+      return `"${QUOTING.apply(machine, textOf(machine, args, position))}"`;
     case 's': {
       const text = machine.toText(args[position - 1]) ?? textOf(machine, args, position);
       if (precision === undefined && text.length >= COPIED_LENGTH) return text;
-      const [ended = ''] = text.split('\0', 1);
+      machine.flatten(text);
+      const [ended = ''] = text.slice(0, COPIED_LENGTH).split('\0', 1);
       return pad(ended.slice(0, precision), directive);
     }
     default:
@@ -144,11 +150,4 @@ function fraction(value: number, directive: Directive): string {
   const digits = unusual ?? print(size, precision, keeps);
   const text = padNumber(signOf(isNegative, flags), digits, directive, unusual === undefined);
   return letter === letter.toUpperCase() ? text.toUpperCase() : text;
-}
-
-function quoted(text: string): string {
-  const escaped = text.replace(/["\\\n\r\0]/g, (character) =>
-    character === '\r' ? '\\r' : character === '\0' ? '\\000' : `\\${character}`,
-  );
-  return `"${escaped}"`;
 }

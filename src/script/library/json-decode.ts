@@ -4,10 +4,13 @@ import { parseNumber } from '../number-text.js';
 import { LuaTable } from '../table.js';
 import { type LuaValue, NULL_POINTER } from '../values.js';
 import { STEPS_OF_VALUE } from './json-encode.js';
+import { StringBuilder } from './string-builder.js';
 
 const NUMBER = /[+-]?(?:0[xX][0-9a-fA-F]+|\d+\.?\d*(?:[eE][+-]?\d+)?|inf(?:inity)?|nan)/iy;
 const SPACE = /[ \t\n\r]*/y;
 const PLAIN = /[^"\\\0]*/y;
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
 const ESCAPED: Readonly<Record<string, string>> = {
   '"': '"',
   '\\': '\\',
@@ -61,7 +64,7 @@ export class JsonDecoder {
 
   /** The next character that is no space. */
   #next(): string {
-    this.#match(SPACE);
+    if (this.#text.charCodeAt(this.#at) <= 0x20) this.#match(SPACE);
     return this.#text[this.#at] ?? '';
   }
 
@@ -155,15 +158,21 @@ export class JsonDecoder {
 
   #string(): string {
     this.#at++;
-    let text = this.#match(PLAIN);
+    const plain = this.#match(PLAIN);
+    const text = this.#text;
+    if (text[this.#at] === '"') {
+      this.#at++;
+      return plain;
+    }
+    const rest = new StringBuilder(this.#machine);
     for (;;) {
-      const character = this.#text[this.#at];
-      if (character === '"') {
+      const byte = text.charCodeAt(this.#at);
+      if (byte === BACKSLASH) rest.add(this.#escaped());
+      else if (byte > 0) {
         this.#at++;
-        return text;
-      }
-      if (character !== '\\') throw this.#invalid('unexpected end of string');
-      text += this.#escaped() + this.#match(PLAIN);
+        if (byte === QUOTE) return plain + rest.finish();
+        rest.addByte(byte);
+      } else throw this.#invalid('unexpected end of string');
     }
   }
 
@@ -176,6 +185,7 @@ export class JsonDecoder {
       if (plain === undefined) throw this.#invalid('invalid escape code', start);
       return plain;
     }
+    this.#machine.work(32);
     const first = this.#unit(start);
     if ((first & 0xf800) !== 0xd800) return Buffer.from(String.fromCharCode(first)).toString('latin1');
     if (first >= 0xdc00 || !this.#text.startsWith('\\u', this.#at))

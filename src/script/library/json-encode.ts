@@ -3,6 +3,7 @@ import type { Machine } from '../machine.js';
 import { numberText } from '../number-text.js';
 import type { LuaTable } from '../table.js';
 import { LuaPointer, type LuaValue, typeName } from '../values.js';
+import { ByteReplacer } from './string-builder.js';
 
 /** What scripts can choose. Each script begins with the defaults. */
 export interface JsonSettings {
@@ -28,6 +29,12 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '/': '\\/',
   '\\': '\\\\',
 };
+
+const ESCAPING = new ByteReplacer(
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what JSON escapes.
+  /[\0-\x1f"/\\\x7f]/,
+  (character) => ESCAPES[character] ?? `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+);
 
 export class JsonEncoder {
   readonly #machine: Machine;
@@ -62,12 +69,7 @@ export class JsonEncoder {
 
   #text(value: string): string {
     this.#machine.spendBytes(4 * value.length);
-    const escaped = value.replace(
-      // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what JSON escapes.
-      /[\0-\x1f"/\\\x7f]/g,
-      (character) => ESCAPES[character] ?? `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-    );
-    return `"${escaped}"`;
+    return `"${ESCAPING.apply(this.#machine, value)}"`;
   }
 
   #number(value: number): string {
@@ -85,7 +87,7 @@ export class JsonEncoder {
     const parts: string[] = [];
     if (length > 0) {
       for (let i = 1; i <= length; i++) parts.push(this.encode(table.get(i), depth));
-      return `[${parts.join(',')}]`;
+      return `[${this.#join(parts)}]`;
     }
     for (let pair = table.next(undefined); pair; pair = table.next(pair[0])) {
       const [key, value] = pair;
@@ -94,7 +96,15 @@ export class JsonEncoder {
       const name = typeof key === 'number' ? `"${this.#number(key)}"` : this.#text(key);
       parts.push(`${name}:${this.encode(value, depth)}`);
     }
-    return `{${parts.join(',')}}`;
+    return `{${this.#join(parts)}}`;
+  }
+
+  /** Each level of nesting copies all that it contains. */
+  #join(parts: readonly string[]): string {
+    let length = parts.length;
+    for (const part of parts) length += part.length;
+    this.#machine.work(length >> 5, length);
+    return parts.join(',');
   }
 
   /** -1: not an array. */

@@ -1,4 +1,7 @@
-/** The `math` library. Functions whose results JavaScript leaves open come from `exact-math.ts`. */
+/**
+ * The `math` library. Where JavaScript leaves the last digit of a result open, a counted run takes it from `exact-math.ts`, so that
+ * all replicas agree. A timed run happens once, and uses the much faster functions of `Math`.
+ */
 import * as exact from '../exact-math.js';
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
@@ -31,32 +34,36 @@ export function addMath(machine: Machine, random: RandomNumbers): void {
   const plain = (apply: (value: number) => number): LuaFunction => {
     return (...args) => apply(numberOf(machine, args, 1));
   };
-  const computed = (apply: (value: number) => number): LuaFunction => {
+  const computed = (exactly: (value: number) => number, natively: (value: number) => number): LuaFunction => {
     return (...args) => {
       const value = numberOf(machine, args, 1);
+      if (machine.isTimed) return natively(value);
       machine.spend(EXACT_STEPS);
-      return apply(value);
+      return exactly(value);
     };
   };
   machine.raise = (base, exponent) => {
+    // C and JavaScript differ for a base of 1 or -1.
+    if (machine.isTimed && Math.abs(base) !== 1) return base ** exponent;
     if (exponent !== 2) machine.spend(EXACT_STEPS);
     return exact.pow(base, exponent);
   };
   const fmod: LuaFunction = (...args) => numberOf(machine, args, 1) % numberOf(machine, args, 2);
   const library = fill(new LuaTable(), {
     abs: plain(Math.abs),
-    acos: computed(exact.acos),
-    asin: computed(exact.asin),
-    atan: computed(exact.atan),
+    acos: computed(exact.acos, Math.acos),
+    asin: computed(exact.asin, Math.asin),
+    atan: computed(exact.atan, Math.atan),
     atan2: (...args) => {
+      if (machine.isTimed) return Math.atan2(numberOf(machine, args, 1), numberOf(machine, args, 2));
       machine.spend(EXACT_STEPS);
       return exact.atan2(numberOf(machine, args, 1), numberOf(machine, args, 2));
     },
     ceil: plain(Math.ceil),
-    cos: computed(exact.cos),
-    cosh: computed(exact.cosh),
+    cos: computed(exact.cos, Math.cos),
+    cosh: computed(exact.cosh, Math.cosh),
     deg: plain((value) => value / (Math.PI / 180)),
-    exp: computed(exact.exp),
+    exp: computed(exact.exp, Math.exp),
     floor: plain(Math.floor),
     fmod,
     frexp: (...args) => {
@@ -72,8 +79,8 @@ export function addMath(machine: Machine, random: RandomNumbers): void {
       const exponent = Math.max(-4000, Math.min(4000, integerOf(machine, args, 2)));
       return exact.scale(numberOf(machine, args, 1), exponent);
     },
-    log: computed(exact.log),
-    log10: computed(exact.log10),
+    log: computed(exact.log, Math.log),
+    log10: computed(exact.log10, Math.log10),
     max: (...args) =>
       args.reduce<number>(
         (most, _, i) => Math.max(most, numberOf(machine, args, i + 1)),
@@ -105,11 +112,11 @@ export function addMath(machine: Machine, random: RandomNumbers): void {
       random.seed(integerOf(machine, args, 1));
       return NOTHING;
     },
-    sin: computed(exact.sin),
-    sinh: computed(exact.sinh),
+    sin: computed(exact.sin, Math.sin),
+    sinh: computed(exact.sinh, Math.sinh),
     sqrt: plain(Math.sqrt),
-    tan: computed(exact.tan),
-    tanh: computed(exact.tanh),
+    tan: computed(exact.tan, Math.tan),
+    tanh: computed(exact.tanh, Math.tanh),
   });
   machine.globals.set('math', library.with('pi', Math.PI).with('huge', Number.POSITIVE_INFINITY).lock());
 }

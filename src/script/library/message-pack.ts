@@ -194,7 +194,9 @@ export function addMessagePack(machine: Machine): void {
   const library = fill(new LuaTable(), {
     pack: (...args) => {
       if (args.length === 0) throw machine.argumentError(0, 'MessagePack pack needs input.');
-      return args.map((value) => pack(machine, value instanceof LuaPointer ? undefined : value, 0)).join('');
+      let text = '';
+      for (const value of args) text += pack(machine, value instanceof LuaPointer ? undefined : value, 0);
+      return text;
     },
     unpack: (...args) => unpack(textOf(machine, args, 1), 0, 0),
     unpack_limit: (...args) =>

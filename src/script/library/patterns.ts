@@ -59,6 +59,7 @@ export class Matcher {
     this.#machine = machine;
     this.#text = text;
     this.#pattern = pattern;
+    machine.scan(pattern.length);
     // As in C, where a string ends at a zero.
     const zero = pattern.indexOf('\0');
     this.#end = zero === -1 ? pattern.length : zero;
@@ -112,6 +113,7 @@ export class Matcher {
       if (at >= this.#end) throw this.#machine.error("malformed pattern (missing ']')");
       if (pattern.charCodeAt(at++) === PERCENT && at < this.#end) at++;
     } while (pattern.charCodeAt(at) !== CLOSING_BRACKET || at >= this.#end);
+    if (at - p > 16) this.#machine.work(at - p);
     return at + 1;
   }
 
@@ -159,6 +161,8 @@ export class Matcher {
     let p = patternStart;
     while (p < this.#end) {
       const one = pattern.charCodeAt(p);
+      // These items can match without a look at any character.
+      if (one === PARENTHESIS || one === DOLLAR || one === PERCENT) this.#machine.work(4);
       if (one === PARENTHESIS) {
         const isPosition = pattern.charCodeAt(p + 1) === CLOSING_PARENTHESIS;
         return this.#open(s, isPosition ? p + 2 : p + 1, isPosition ? POSITION : OPEN);

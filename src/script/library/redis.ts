@@ -48,13 +48,16 @@ export function addRedis(machine: Machine, present: Present): void {
     machine.spend(STEPS_OF_CALL);
     const words = wordsOf(args);
     if (typeof words === 'string') return errorTable(words);
-    return present.host?.call(words, present.protocol);
+    const reply = present.host?.call(words, present.protocol);
+    machine.checkTime();
+    return reply;
   };
   const field = (name: string): LuaFunction => {
     return (...args) => {
       const [text] = args;
       if (args.length !== 1 || typeof text !== 'string')
         return errorTable('ERR wrong number or type of arguments');
+      if (name === 'err') machine.scan(text.length);
       return new LuaTable([], 1).with(name, name === 'err' ? errorText(text) : text);
     };
   };

@@ -1,13 +1,16 @@
 /** The `string` library. Strings have it as methods: `text:upper()`. */
-import { MAX_VALUES } from '../call-stack.js';
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import { first, isTruthy, type LuaResult, type LuaValue, NOTHING, typeName } from '../values.js';
-import { fill, integerOf, textOf, wrongType } from './arguments.js';
+import { checkString, fill, integerOf, textOf, wrongType } from './arguments.js';
+import { findText } from './find-text.js';
 import { format } from './format.js';
 import { Matcher } from './patterns.js';
+import { ByteReplacer } from './string-builder.js';
 
 const SPECIAL = /[\^$*+?.()[\]%-]/;
+const TO_LOWER = new ByteReplacer(/[A-Z]/, (letter) => letter.toLowerCase());
+const TO_UPPER = new ByteReplacer(/[a-z]/, (letter) => letter.toUpperCase());
 
 /** A position that may count from the end. */
 function fromStart(position: number, length: number): number {
@@ -23,10 +26,12 @@ function search(machine: Machine, args: readonly LuaValue[], wantsPositions: boo
     Math.max(0, fromStart(integerOf(machine, args, 3, 1), text.length) - 1),
   );
   if (wantsPositions && (isTruthy(args[3]) || !SPECIAL.test(pattern))) {
-    const found = text.indexOf(pattern, start);
+    const found = findText(machine, text, pattern, start);
     machine.spendBytes((found === -1 ? text.length : found) - start + pattern.length);
     return found === -1 ? undefined : [found + 1, found + pattern.length];
   }
+  // The search for special characters above may have read the whole pattern.
+  machine.scan(8 * pattern.length);
   const isAnchored = pattern.startsWith('^');
   const matcher = new Matcher(machine, text, pattern);
   for (let position = start; position <= text.length; position++) {
@@ -69,16 +74,23 @@ function replacement(
 ): string {
   let value: LuaValue;
   if (given instanceof LuaTable) value = machine.index(given, matcher.capture(0, position, end), -1);
-  else if (typeof given === 'function')
-    value = first(machine.call(given, ...matcher.captures(position, end)));
+  else if (typeof given === 'function') value = first(machine.call(given, matcher.captures(position, end)));
   else {
     const template = machine.toText(given) ?? '';
     machine.spendBytes(template.length);
-    return template.replace(/%([\s\S]?)/g, (_, letter: string) => {
-      if (letter === '0') return whole;
-      if (!/\d/.test(letter)) return letter === '' ? '\0' : letter;
-      return machine.toText(matcher.capture(Number(letter) - 1, position, end)) ?? '';
-    });
+    let result = '';
+    let copied = 0;
+    for (let at = template.indexOf('%'); at !== -1; at = template.indexOf('%', copied)) {
+      const letter = template[at + 1] ?? '\0';
+      let part = letter;
+      if (letter === '0') part = whole;
+      else if (letter >= '1' && letter <= '9')
+        part = machine.toText(matcher.capture(Number(letter) - 1, position, end)) ?? '';
+      machine.work(8);
+      result += template.slice(copied, at) + part;
+      copied = at + 2;
+    }
+    return result + template.slice(copied);
   }
   if (!isTruthy(value)) return whole;
   const text = machine.toText(value);
@@ -97,6 +109,7 @@ function substitute(machine: Machine, args: readonly LuaValue[]): LuaResult {
   const matcher = new Matcher(machine, text, pattern);
   let result = '';
   let position = 0;
+  let copied = 0;
   let count = 0;
   while (count < most) {
     const end = matcher.match(position, isAnchored ? 1 : 0);
@@ -104,14 +117,15 @@ function substitute(machine: Machine, args: readonly LuaValue[]): LuaResult {
       count++;
       const part = replacement(machine, matcher, given, position, end, text.slice(position, end));
       machine.spendBytes(part.length + 64);
-      result += part;
+      result += text.slice(copied, position) + part;
+      copied = end;
     }
     if (end !== -1 && end > position) position = end;
-    else if (position < text.length) result += text[position++];
+    else if (position < text.length) position++;
     else break;
     if (isAnchored) break;
   }
-  return [result + text.slice(position), count];
+  return [machine.noteRope(result + text.slice(copied)), count];
 }
 
 export function addString(machine: Machine): void {
@@ -128,7 +142,7 @@ export function addString(machine: Machine): void {
       const to = Math.min(text.length, fromStart(integerOf(machine, args, 3, from), text.length));
       const start = Math.max(1, from);
       if (start > to) return NOTHING;
-      if (to - start >= MAX_VALUES) throw machine.error('string slice too long');
+      if (to - start >= machine.maxResults) throw machine.error('string slice too long');
       machine.spend(to - start);
       return Array.from({ length: to - start + 1 }, (_, i) => text.charCodeAt(start - 1 + i));
     },
@@ -149,13 +163,14 @@ export function addString(machine: Machine): void {
     gfind: gmatch,
     gmatch,
     gsub: (...args) => substitute(machine, args),
-    len: (...args) => textOf(machine, args, 1).length,
-    lower: (...args) => changed(args, (text) => text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())),
+    len: (...args) => checkString(machine, args, 1).length,
+    lower: (...args) => changed(args, (text) => TO_LOWER.apply(machine, text)),
     match: (...args) => search(machine, args, false),
     rep: (...args) => {
       const text = textOf(machine, args, 1);
       const count = Math.max(0, integerOf(machine, args, 2));
       machine.spendBytes(text.length * count);
+      if (machine.isTimed) machine.checkLength(text.length * count);
       return text.repeat(count);
     },
     reverse: (...args) => changed(args, (text) => Buffer.from(text, 'latin1').reverse().toString('latin1')),
@@ -163,10 +178,9 @@ export function addString(machine: Machine): void {
       const text = textOf(machine, args, 1);
       const from = fromStart(integerOf(machine, args, 2), text.length);
       const to = fromStart(integerOf(machine, args, 3, -1), text.length);
-      // The engine may keep the whole string for a part of it, but never more than was paid for.
       return text.slice(Math.max(0, from - 1), to);
     },
-    upper: (...args) => changed(args, (text) => text.replace(/[a-z]+/g, (letters) => letters.toUpperCase())),
+    upper: (...args) => changed(args, (text) => TO_UPPER.apply(machine, text)),
   });
   machine.globals.set('string', library.lock());
   machine.strings = new LuaTable().with('__index', library).lock();

@@ -118,6 +118,7 @@ function unpack(machine: Machine, args: readonly LuaValue[]): LuaResult {
     if (at + size > text.length) throw machine.argumentError(2, 'data string too short');
     if (letter === 's') {
       const end = text.indexOf('\0', at);
+      if (end === -1) machine.scan(text.length);
       if (end === -1) throw machine.argumentError(2, 'unfinished string in data');
       values.push(text.slice(at, end));
       size = end - at + 1;
@@ -126,13 +127,16 @@ function unpack(machine: Machine, args: readonly LuaValue[]): LuaResult {
         const length = values.pop();
         if (typeof length !== 'number') throw machine.error("format 'c0' needs a previous size");
         size = length;
-        if (at + size > text.length) throw machine.argumentError(2, 'data string too short');
+        const isInvalid = machine.clusterLevel >= 2 && !(size >= 0);
+        if (machine.clusterLevel >= 2) size = Math.trunc(size);
+        if (isInvalid || at + size > text.length) throw machine.argumentError(2, 'data string too short');
       }
       values.push(text.slice(at, at + size));
     } else if (isFloat(letter)) values.push(readFloat(text, at, size, isLittle));
     else if (letter !== 'x')
       values.push(readInteger(text, at, size, letter === letter.toLowerCase(), isLittle));
-    machine.spendBytes(size);
+    if (size >= 0) machine.spendBytes(size);
+    else machine.refundBytes(-size);
     at += size;
   }
   return [...values, at + 1];

@@ -15,7 +15,7 @@ export function addTable(machine: Machine): void {
     for (;;) {
       const pair = next(table, key);
       if (pair === undefined) return NOTHING;
-      const result = first(machine.call(args[1], ...pair));
+      const result = first(machine.call(args[1], pair));
       if (result !== undefined) return result;
       key = pair[0];
     }
@@ -33,6 +33,7 @@ export function addTable(machine: Machine): void {
         if (part === undefined)
           throw machine.error(`invalid value (${describe(value)}) at index ${i} in table for 'concat'`);
         machine.spendBytes(part.length + separator.length + 8);
+        if (machine.isTimed) machine.checkLength(text.length + part.length);
         text += i === to ? part : part + separator;
       }
       return text;
@@ -113,7 +114,7 @@ class Sorting {
     const machine = this.#machine;
     machine.spend(2);
     if (this.#comparator === undefined) return machine.isLess(left, right, -1);
-    return isTruthy(first(machine.call(this.#comparator, left, right)));
+    return isTruthy(first(machine.call(this.#comparator, [left, right])));
   }
 
   #set(position: number, value: LuaValue): void {

@@ -1,5 +1,7 @@
 /** Converts replies of commands to values of scripts, and the results of scripts to replies, as Redis does. */
 
+import { SCRIPT_LIMITS } from '../../script/limits.js';
+import type { Meter } from '../../script/meter.js';
 import { LuaTable } from '../../script/table.js';
 import type { LuaValue } from '../../script/values.js';
 import { NULL_POINTER } from '../../script/values.js';
@@ -22,6 +24,9 @@ export type Spend = (bytes: number) => void;
 
 /** Deeper results are cut off: a table may contain itself. */
 const MAX_DEPTH = 100;
+const TOO_DEEP = ErrorReply.of('WRONG_ARGUMENTS', 'reached lua stack limit');
+/** What each member adds to the size of a reply, besides its bytes. */
+const BYTES_PER_MEMBER = 32;
 
 function field(name: string, value: LuaValue): LuaTable {
   return new LuaTable([], 1).with(name, value);
@@ -69,39 +74,61 @@ function listOf(members: readonly Reply[], convert: (member: Reply) => LuaValue)
 }
 
 /** A line of a reply has no line ends. */
-function line(text: string): string {
-  return Buffer.from(text, 'latin1')
-    .toString('utf8')
-    .replace(/[\r\n]/g, ' ');
+export function line(text: string): string {
+  const bytes = Buffer.from(text, 'latin1');
+  if (/[\r\n]/.test(text))
+    for (let i = 0; i < bytes.length; i++) if (bytes[i] === 0x0d || bytes[i] === 0x0a) bytes[i] = 0x20;
+  return bytes.toString('utf8');
 }
 
-export function replyOf(value: LuaValue, protocol: 2 | 3, spend: Spend, depth = 0): Reply {
-  if (typeof value === 'string') {
-    spend(value.length + 32);
-    return Buffer.from(value, 'latin1');
-  }
-  if (typeof value === 'number') return integerOf(value);
-  if (typeof value === 'boolean') return protocol === 3 ? value : value ? 1 : null;
-  if (!(value instanceof LuaTable)) return null;
-  if (depth > MAX_DEPTH) return ErrorReply.of('WRONG_ARGUMENTS', 'reached lua stack limit');
-  spend(64);
-  const convert = (member: LuaValue): Reply => replyOf(member, protocol, spend, depth + 1);
-  const special = specialReply(value, convert);
-  if (special !== undefined) return special;
-  const members: Reply[] = [];
-  for (let i = 1; ; i++) {
-    const member = value.get(i);
-    if (member === undefined) return members;
-    members.push(convert(member));
-  }
+/** Converts the result of a script. */
+export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply {
+  // A table can hold the same large value many times, so a reply can be far larger than the script's memory.
+  let sizeBytes = 0;
+  const grow = (bytes: number): void => {
+    sizeBytes += bytes;
+    if (sizeBytes > SCRIPT_LIMITS.maxScriptReplyBytes) meter.end('its reply is too large');
+  };
+  const toLine = (text: string): string => {
+    grow(text.length);
+    meter.work(text.length >> 2, text.length);
+    return line(text);
+  };
+  const convert = (value: LuaValue, depth: number): Reply => {
+    grow(BYTES_PER_MEMBER);
+    meter.work(4);
+    if (typeof value === 'string') {
+      meter.spendBytes(value.length + 32);
+      grow(value.length);
+      return Buffer.from(value, 'latin1');
+    }
+    if (typeof value === 'number') return integerOf(value);
+    if (typeof value === 'boolean') return protocol === 3 ? value : value ? 1 : null;
+    if (!(value instanceof LuaTable)) return null;
+    if (depth > MAX_DEPTH) return TOO_DEEP;
+    meter.spendBytes(64);
+    const special = specialReply(value, (member) => convert(member, depth + 1), toLine);
+    if (special !== undefined) return special;
+    const members: Reply[] = [];
+    for (let i = 1; ; i++) {
+      const member = value.get(i);
+      if (member === undefined) return members;
+      members.push(convert(member, depth + 1));
+    }
+  };
+  return convert(result, 0);
 }
 
 /** A table with one of these fields stands for something else than a list. */
-function specialReply(table: LuaTable, convert: (member: LuaValue) => Reply): Reply | undefined {
+function specialReply(
+  table: LuaTable,
+  convert: (member: LuaValue) => Reply,
+  toLine: (text: string) => string,
+): Reply | undefined {
   const error = table.get('err');
-  if (typeof error === 'string') return new ErrorReply('WRONG_ARGUMENTS', line(error));
+  if (typeof error === 'string') return new ErrorReply('WRONG_ARGUMENTS', toLine(error));
   const status = table.get('ok');
-  if (typeof status === 'string') return new SimpleString(line(status));
+  if (typeof status === 'string') return new SimpleString(toLine(status));
   const double = table.get('double');
   if (typeof double === 'number') return new DoubleReply(double);
   const map = table.get('map');

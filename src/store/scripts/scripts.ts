@@ -2,13 +2,13 @@
  * Runs scripts in the state machine of a group. What the commands of a script have written stays when the script ends with an error. One
  * that is ended by its limits has done nothing.
  *
- * Invariant: what a script does depends on its entry and the state alone.
+ * Invariant: without a time limit, what a script does depends on its entry and the state alone.
  */
 
 import { levelOf } from '../../base/levels.js';
-import { ScriptEnded } from '../../script/call-stack.js';
 import { type ScriptCall as EngineCall, ScriptEngine, ScriptFailure } from '../../script/engine.js';
 import type { ScriptHost } from '../../script/library/redis.js';
+import { FULL_BUDGET, MAX_STEPS, ScriptEnded, type TimeLimit } from '../../script/meter.js';
 import { LuaSyntaxError } from '../../script/parse.js';
 import type { CommandDefinition, ExecutionContext } from '../command.js';
 import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
@@ -30,19 +30,21 @@ import {
   sourceOfCall,
   withoutSource,
 } from './script-call.js';
-import { replyOf } from './script-replies.js';
+import { line, toReply } from './script-replies.js';
 import { ScriptRun } from './script-run.js';
 import { hashOf, type ScriptSources } from './sources.js';
 
 /** One for the process: scripts run one after the other, and compiled ones serve all groups. */
-const ENGINE = new ScriptEngine();
+let engine = new ScriptEngine();
 const NO_SOURCE = Buffer.alloc(0);
-const spend = (bytes: number): void => ENGINE.spendBytes(bytes);
+const spend = (bytes: number): void => engine.meter.spendBytes(bytes);
+/** A step takes about as long as this much work (`script/meter.ts`). */
+const WORK_PER_STEP = 4;
 
 export const NO_SCRIPT = ErrorReply.of('NO_SCRIPT', 'No matching script. Please use EVAL.');
 /** Compiled scripts that this process keeps. */
 export function preparedScripts(): number {
-  return ENGINE.preparedCount;
+  return engine.preparedCount;
 }
 
 /**
@@ -51,13 +53,25 @@ export function preparedScripts(): number {
  */
 export const SOURCE_FORGOTTEN = ErrorReply.of('NO_SCRIPT', 'the source of the script has been forgotten');
 
+/** Returns whether a script, or the transaction that it is part of, was ended. */
+export function wasEnded(reply: Reply): boolean {
+  return reply instanceof ErrorReply && reply.code === 'SCRIPT_LIMIT';
+}
+
 export class Scripts {
+  /** While this is set, scripts are limited by time and memory instead of counted steps. It must not be set for a replay. */
+  timeLimit: TimeLimit | undefined;
   readonly #sources: ScriptSources;
-  /** The latest command in the log that has run a script, and the steps that further scripts of the same transaction have. */
-  #present = { version: -1, steps: 0 };
+  /** The latest command in the log that has run a script, and what further scripts of the same transaction may do. */
+  #present = { version: -1, budget: FULL_BUDGET };
 
   constructor(sources: ScriptSources) {
     this.#sources = sources;
+  }
+
+  /** Replaces the engine after a run was interrupted from outside, which skips its `finally` blocks. */
+  resetEngine(): void {
+    engine = new ScriptEngine();
   }
 
   knows(hash: string): boolean {
@@ -98,52 +112,64 @@ export class Scripts {
     const run = new ScriptRun(call, context, isReading, spend);
     const { keyspace } = context;
     const { version } = keyspace;
-    const isInLog = !isReading && context.control !== undefined;
-    const engineCall: EngineCall = {
-      hash: call.hash,
+    const { timeLimit } = this;
+    const level = levelOf(context);
+    const isShared = timeLimit === undefined && context.control !== undefined;
+    const before = isShared && version === this.#present.version ? this.#present.budget : FULL_BUDGET;
+    // At level 1 each read-only script of a transaction has all steps. They count as work, which bounds their sum.
+    const budget = isReading ? { steps: MAX_STEPS, work: before.work } : before;
+    const { hash, keys } = call;
+    const engineCall = {
+      hash,
       source,
-      keys: call.keys,
+      keys,
       args: call.args,
       host: run,
       seed: context.seed ?? 0,
-      ...(isInLog && version === this.#present.version ? { steps: this.#present.steps } : {}),
+      level,
+      budget,
+      timeLimit,
     };
+    let left = before;
     try {
-      const reply = allOrNothing(keyspace, spend, () => this.#outcomeOf(engineCall));
-      const { tooEarly } = run;
-      const isTooEarly = tooEarly !== undefined && reply instanceof ErrorReply;
-      return withMessages(isTooEarly ? levelTooLow(tooEarly, levelOf(context)) : reply, run.messages);
+      if (timeLimit?.isExpired() === true) throw new ScriptEnded('it runs too long');
+      if (isReading && before.work < 0) throw new ScriptEnded('it does too much');
+      engine.prepare(hash, source, level);
+      try {
+        const reply = allOrNothing(keyspace, spend, () => runToReply(engineCall));
+        const { tooEarly } = run;
+        const isTooEarly = tooEarly !== undefined && reply instanceof ErrorReply;
+        return withMessages(isTooEarly ? levelTooLow(tooEarly, level) : reply, run.messages);
+      } finally {
+        left = engine.budgetLeft;
+        if (isReading)
+          left = { steps: before.steps, work: left.work - WORK_PER_STEP * (MAX_STEPS - left.steps) };
+      }
     } catch (error) {
       if (error instanceof ScriptEnded)
         return ErrorReply.of(
           'SCRIPT_LIMIT',
-          'the script was ended because it does too much; it has changed nothing',
+          `the script was ended because ${error.message}; it has changed nothing`,
         );
       if (error instanceof LuaSyntaxError) return compileError(error);
       throw error;
     } finally {
-      if (isInLog) this.#present = { version, steps: ENGINE.stepsLeft };
-    }
-  }
-
-  #outcomeOf(call: EngineCall): Reply {
-    try {
-      return replyOf(ENGINE.run(call), ENGINE.protocol, spend);
-    } catch (error) {
-      if (error instanceof ScriptFailure) return new ErrorReply('WRONG_ARGUMENTS', oneLine(error.message));
-      throw error;
+      if (isShared) this.#present = { version, budget: left };
     }
   }
 }
 
-function oneLine(text: string): string {
-  return Buffer.from(text, 'latin1')
-    .toString('utf8')
-    .replace(/[\r\n]/g, ' ');
+function runToReply(call: EngineCall): Reply {
+  try {
+    return engine.run(call, (value, protocol) => toReply(value, protocol, engine.meter));
+  } catch (error) {
+    if (error instanceof ScriptFailure) return new ErrorReply('WRONG_ARGUMENTS', line(error.message));
+    throw error;
+  }
 }
 
 function compileError({ message }: LuaSyntaxError): ErrorReply {
-  return ErrorReply.of('WRONG_ARGUMENTS', `Error compiling script (new function): ${oneLine(message)}`);
+  return ErrorReply.of('WRONG_ARGUMENTS', `Error compiling script (new function): ${line(message)}`);
 }
 
 /** A script without declared keys has come to its first command with keys. */
@@ -155,6 +181,9 @@ class FirstKeyFound extends Error {
     this.key = key;
   }
 }
+
+/** The search for the first key runs on the node of the client, which must not stall for it. */
+const PROBE_BUDGET = { steps: MAX_STEPS, work: 10 * MAX_STEPS };
 
 /** Ends a script at its first command with keys. */
 const FIRST_KEY: ScriptHost = {
@@ -172,10 +201,26 @@ const FIRST_KEY: ScriptHost = {
  * The first key that a script uses which declares none, so that it can run in the slot of this key. Undefined: it uses none, or its
  * source is not known here.
  */
-export function firstKeyOf({ hash, source, args }: Omit<ScriptCall, 'routingKey'>): Buffer | undefined {
-  if (source === undefined && !ENGINE.isPrepared(hash)) return undefined;
+export function firstKeyOf(
+  { hash, source, args }: Omit<ScriptCall, 'routingKey'>,
+  level: number,
+): Buffer | undefined {
+  if (source === undefined && !engine.isPrepared(hash, level)) return undefined;
   try {
-    ENGINE.run({ hash, source: source ?? NO_SOURCE, keys: [], args, host: FIRST_KEY, seed: 0 });
+    engine.run(
+      {
+        hash,
+        source: source ?? NO_SOURCE,
+        keys: [],
+        args,
+        host: FIRST_KEY,
+        seed: 0,
+        level,
+        budget: PROBE_BUDGET,
+        timeLimit: undefined,
+      },
+      () => undefined,
+    );
   } catch (error) {
     if (error instanceof FirstKeyFound) return error.key;
     // It fails in the same way where it runs.
@@ -184,9 +229,9 @@ export function firstKeyOf({ hash, source, args }: Omit<ScriptCall, 'routingKey'
 }
 
 /** Why a source cannot be loaded; undefined: it can. */
-export function checkSource(hash: string, source: Buffer): ErrorReply | undefined {
+export function checkSource(hash: string, source: Buffer, level: number): ErrorReply | undefined {
   try {
-    ENGINE.prepare(hash, source);
+    engine.prepare(hash, source, level);
     return undefined;
   } catch (error) {
     if (error instanceof LuaSyntaxError) return compileError(error);

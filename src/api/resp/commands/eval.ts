@@ -18,6 +18,7 @@ import { ANSWERED, type ConnectionCommand, KEYLESS, type StoreCall } from '../co
 import { CROSS_SLOT, invalidArgument, notSupported } from '../messages.js';
 import { refusalOfKeys } from '../routing.js';
 import { ScriptMessages } from '../script-messages.js';
+import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
 import { integer, lower } from '../words.js';
 
@@ -34,13 +35,13 @@ export function refusalOfBucket({ bucket }: ClientSession): ErrorReply | undefin
 }
 
 /** Why the script cannot be compiled; undefined: it can. */
-export function refusalOfSource(hash: string, source: Buffer): ErrorReply | undefined {
+export function refusalOfSource(hash: string, source: Buffer, level: number): ErrorReply | undefined {
   if (source.length > LIMITS.maxScriptBytes)
     return ErrorReply.of(
       'REQUEST_TOO_LARGE',
       `a script has at most ${LIMITS.maxScriptBytes} bytes; pass data as arguments`,
     );
-  return checkSource(hash, source);
+  return checkSource(hash, source, level);
 }
 
 function keysOf(args: readonly Buffer[]): KeyShape {
@@ -53,9 +54,10 @@ function toStore(
   client: ClientSession,
   words: readonly Buffer[],
   sharedKey: Buffer | undefined,
-  isHash: boolean,
-  isReading: boolean,
+  server: ServerState,
+  { isHash, isReading }: { readonly isHash: boolean; readonly isReading: boolean },
 ): StoreCall | ErrorReply {
+  const level = server.node.level.inUse;
   const count = integer(words[1]);
   if (count === undefined) return NOT_AN_INTEGER;
   if (count > words.length - WORDS_BEFORE_KEYS)
@@ -67,7 +69,7 @@ function toStore(
   const hash = isHash ? lower(words[0]) : hashOf(words[0]!);
   if (!HASH.test(hash)) return NO_SCRIPT;
   const source = isHash ? undefined : words[0]!;
-  const wrong = source === undefined ? undefined : refusalOfSource(hash, source);
+  const wrong = source === undefined ? undefined : refusalOfSource(hash, source, level);
   if (wrong !== undefined) return wrong;
   const keys = words.slice(WORDS_BEFORE_KEYS, WORDS_BEFORE_KEYS + count);
   const call = {
@@ -78,7 +80,7 @@ function toStore(
     rights: client.account.rights.forScripts(client.bucket.name),
   };
   // A script that uses no keys can run anywhere: each in a slot of its own.
-  const routingKey = keys[0] ?? sharedKey ?? firstKeyOf(call) ?? Buffer.from(hash);
+  const routingKey = keys[0] ?? sharedKey ?? firstKeyOf(call, level) ?? Buffer.from(hash);
   return { definition: isReading ? quoinEvalRo : quoinEval, args: encodeCall({ ...call, routingKey }) };
 }
 
@@ -103,11 +105,12 @@ function evalLike(name: string, since: string, summary: string): ConnectionComma
     complexity: 'What the script does',
     inTransaction: 'queued',
     keysOf,
-    toStore: (client, args, sharedKey) => toStore(client, args, sharedKey, isHash, isReading),
+    toStore: (client, args, sharedKey, server) =>
+      toStore(client, args, sharedKey, server, { isHash, isReading }),
     run(client, args, server) {
       const refusal = refusalOfKeys(client, server.table.byName(Buffer.from(name))!, args, server);
       if (refusal !== undefined) return refusal;
-      const call = toStore(client, args, undefined, isHash, isReading);
+      const call = toStore(client, args, undefined, server, { isHash, isReading });
       if (call instanceof ErrorReply) return call;
       if (!isReading) client.lastWrittenKey = call.args[0];
       client.link.submit(client.lastCommand, call.definition, call.args, new ScriptMessages(server));

@@ -26,8 +26,9 @@ export const script = container({
       usage: '<script>',
       summary: 'Make a script known to the whole cluster. Returns its SHA-1.',
       answersLater: true,
-      run(client, [source]) {
-        const refusal = refusalOfBucket(client) ?? refusalOfSource(hashOf(source!), source!);
+      run(client, [source], { node }) {
+        const refusal =
+          refusalOfBucket(client) ?? refusalOfSource(hashOf(source!), source!, node.level.inUse);
         return refusal ?? client.link.request(quoinLoadScript, [source!]);
       },
     },

@@ -1,0 +1,54 @@
+/**
+ * Measures the memory that a script holds, so that it is ended before the node's heap is full. V8 has no accounting for a part of
+ * the heap; but nothing else runs while a script does, so the growth of the heap is the script's.
+ */
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { SCRIPT_LIMITS } from './limits.js';
+
+/** The share of the heap that may be in use while a script runs. The rest is the young generation and V8's working space. */
+const USABLE_SHARE = 0.7;
+/** A script that holds less is not the cause of a full heap. */
+const ALWAYS_ALLOWED_BYTES = 16 * 1024 * 1024;
+/** After a collection this share of each limit applies, so that a script just below a limit cannot cause one at every check. */
+const SHARE_AFTER_COLLECTION = 0.9;
+
+let collect: (() => void) | undefined;
+
+function collectGarbage(): void {
+  collect ??= globalThis.gc;
+  if (collect === undefined) {
+    setFlagsFromString('--expose-gc');
+    collect = runInNewContext('gc') as () => void;
+  }
+  collect();
+}
+
+export class HeapGuard {
+  /** What was in use at the first check of the script. Most scripts end before that, and never ask V8. */
+  #baselineBytes: number | undefined;
+
+  reset(): void {
+    this.#baselineBytes = undefined;
+  }
+
+  /** Returns whether the script may continue, and allocate `bytes` more. */
+  hasCapacity(bytes: number): boolean {
+    if (this.#fits(bytes, 1)) return true;
+    collectGarbage();
+    return this.#fits(bytes, SHARE_AFTER_COLLECTION);
+  }
+
+  #fits(bytes: number, share: number): boolean {
+    const statistics = getHeapStatistics();
+    // Buffers and the long strings that are made from them live outside of the heap.
+    const usedBytes = statistics.used_heap_size + statistics.external_memory;
+    this.#baselineBytes = Math.min(this.#baselineBytes ?? usedBytes, usedBytes);
+    const heldBytes = usedBytes - this.#baselineBytes;
+    if (heldBytes + bytes <= ALWAYS_ALLOWED_BYTES) return true;
+    return (
+      heldBytes <= share * SCRIPT_LIMITS.maxScriptMemoryBytes &&
+      statistics.used_heap_size + bytes <= share * USABLE_SHARE * statistics.heap_size_limit
+    );
+  }
+}
