@@ -228,9 +228,9 @@ export class Rights {
     );
   }
 
-  /** May the user be subscribed to this channel, or pattern of channels? */
-  mayHear(channel: Buffer, isPattern: boolean): boolean {
-    return this.#sets.some((set) => set.hasChannel(channel, isPattern));
+  /** Returns whether the user has read access to this key, whatever its commands are. */
+  mayRead(bucket: string, key: Buffer): boolean {
+    return this.#sets.some((set) => set.hasBucket(bucket) && set.hasKey(key, READS));
   }
 
   /** The user's rights in a bucket, as the entries of its scripts carry them. */

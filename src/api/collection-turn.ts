@@ -11,6 +11,7 @@ import type { NodeServer } from '../server/types.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../store/reply.js';
 import type { BucketDescription } from '../store/types.js';
 import type { Waiting } from '../store/waiting.js';
+import type { RightsGuard } from './access/rights-guard.js';
 import type { CollectionCall } from './collection-call.js';
 import { errorOfReply } from './gateway.js';
 
@@ -38,12 +39,14 @@ export interface TurnWish {
   readonly waitMs: number;
   /** Ends the wait early. */
   readonly signal?: AbortSignal;
+  /** Fails the wait when its caller loses the right to the command. */
+  readonly guard?: RightsGuard;
 }
 
 /** Resolves to true when the command would get something or fail, and to false when the time is over. Rejects with `QuoinError`. */
 export async function awaitTurn(
   node: NodeServer,
-  { bucket, call, waitMs, signal }: TurnWish,
+  { bucket, call, waitMs, signal, guard }: TurnWish,
 ): Promise<boolean> {
   const { definition, args } = call;
   const waiting = definition.waitingOf?.(args);
@@ -58,9 +61,12 @@ export async function awaitTurn(
   const end = (): void => running?.end(NULL_ARRAY);
   const timer = setTimeout(end, waitMs);
   signal?.addEventListener('abort', end);
+  const stopGuarding = guard?.onRevoked(end);
   const reply = await replied;
+  stopGuarding?.();
   clearTimeout(timer);
   signal?.removeEventListener('abort', end);
+  guard?.check();
   if (reply instanceof ErrorReply) throw errorOfReply(reply);
   return reply === READY;
 }

@@ -3,6 +3,7 @@ import type { NodeServer } from '../server/types.js';
 import { lockKeyOf } from '../store/locks.js';
 import { isArrayReply, type Reply } from '../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../store/types.js';
+import type { RightsGuard } from './access/rights-guard.js';
 import { submit, unexpectedReply } from './gateway.js';
 import { EventStream } from './watching.js';
 
@@ -23,6 +24,8 @@ export interface LockWish {
   /** How long the answer may wait for the lock. */
   readonly waitMs: number;
   readonly session?: SessionStamp | undefined;
+  /** Fails the wait when its caller loses the right to the lock. */
+  readonly guard?: RightsGuard;
 }
 
 export interface LockPlace {
@@ -59,16 +62,27 @@ export class LockQueue {
    * the client is gone.
    */
   async take(wish: LockWish, signal: AbortSignal): Promise<LockPlace> {
-    const { bucket, leaseMs, waitMs, session } = wish;
+    const { leaseMs, waitMs, session } = wish;
     const untilMs = performance.now() + waitMs;
     let place = await this.#ask(wish, wish.token, session);
     while (place.ahead !== undefined && performance.now() < untilMs && !signal.aborted) {
       // Its own lease is renewed meanwhile.
       const renewAtMs = performance.now() + leaseMs / 3;
-      await this.#awaitEnd(bucket, place.ahead, Math.min(untilMs, renewAtMs), signal);
+      await this.#awaitEnd(wish, place.ahead, Math.min(untilMs, renewAtMs), signal);
+      await this.#checkRights(wish, place.token);
       place = await this.#ask(wish, place.token, undefined);
     }
     return { token: place.token, isHeld: place.isHeld };
+  }
+
+  async #checkRights({ bucket, name, token: knownToken, guard }: LockWish, token: number): Promise<void> {
+    try {
+      guard?.check();
+    } catch (error) {
+      // A client that knows its token may have learned from another request that it holds the lock, so its lease has to run out.
+      if (knownToken === 0) await this.leave(bucket, name, token).catch(() => false);
+      throw error;
+    }
   }
 
   /** Gives the lock back, or leaves its queue. Resolves to false when the lease had ended. */
@@ -88,7 +102,7 @@ export class LockQueue {
 
   /** Waits until the lease in front may have ended. */
   async #awaitEnd(
-    bucket: BucketDescription,
+    { bucket, guard }: LockWish,
     { key, endsAtMs }: LeaseAhead,
     untilMs: number,
     signal: AbortSignal,
@@ -99,7 +113,7 @@ export class LockQueue {
     const end = (): void => stream?.close();
     signal.addEventListener('abort', end);
     try {
-      stream = new EventStream(this.#node, { bucket, prefix: key, after: undefined });
+      stream = new EventStream(this.#node, { bucket, prefix: key, after: undefined }, guard);
       // The first event says that the watch has begun. The lease may have ended before that.
       await stream.next(leftMs());
       if ((await submit({ node: this.#node }, 'quoin.version', bucket, [key])) === 0) return;

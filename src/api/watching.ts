@@ -4,6 +4,7 @@ import type { NodeServer } from '../server/types.js';
 import type { Watch, WatchEvent } from '../server/watches/watch.js';
 import type { BucketDescription } from '../store/types.js';
 import type { OperationNeed } from './access/access-control.js';
+import type { RightsGuard } from './access/rights-guard.js';
 import { jsonBytes } from './http/json.js';
 
 export interface WatchedKeys {
@@ -20,16 +21,24 @@ export function needsOfWatch({ bucket, prefix }: WatchedKeys): readonly Operatio
 
 export class EventStream {
   readonly #watch: Watch;
+  readonly #guard: RightsGuard | undefined;
+  readonly #stopGuarding: (() => void) | undefined;
   #wake: () => void = () => {};
   #isClosed = false;
 
-  constructor(node: NodeServer, { bucket, prefix, after }: WatchedKeys) {
+  /** `guard` is absent for an embedded node, which has no users. */
+  constructor(node: NodeServer, { bucket, prefix, after }: WatchedKeys, guard?: RightsGuard) {
     this.#watch = node.watch(bucket, prefix, after, () => this.#wake());
+    this.#guard = guard;
+    this.#stopGuarding = guard?.onRevoked(() => this.#wake());
   }
 
-  /** Resolves with the next events, or with none when the time is over first or the stream is closed. Rejects when the watch has ended. */
+  /**
+   * Resolves with the next events, or with none when the time is over first or the stream is closed. Rejects when the watch has ended, or the
+   * caller has lost its rights.
+   */
   async next(waitMs: number): Promise<readonly WatchEvent[]> {
-    const events = this.#isClosed ? [] : this.#watch.take();
+    const events = this.#take();
     if (events.length > 0 || this.#isClosed) return events;
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, waitMs);
@@ -39,7 +48,13 @@ export class EventStream {
       };
     });
     this.#wake = () => {};
-    return this.#isClosed ? [] : this.#watch.take();
+    return this.#take();
+  }
+
+  #take(): readonly WatchEvent[] {
+    if (this.#isClosed) return [];
+    this.#guard?.check();
+    return this.#watch.take();
   }
 
   get isClosed(): boolean {
@@ -68,6 +83,7 @@ export class EventStream {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#stopGuarding?.();
     this.#watch.close();
     this.#wake();
   }

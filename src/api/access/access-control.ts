@@ -12,6 +12,7 @@
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { type CommandRight, rightTo } from '../../access/commands.js';
 import { type Denial, Rights, type RightsRequest } from '../../access/rights.js';
 import {
@@ -71,10 +72,12 @@ export class Account {
     return this.#rights.mayAlways(rightNamed(name));
   }
 
-  follow(user: UserDescription): void {
-    if (user === this.#user) return;
+  /** Returns whether the user has changed. Each new map has new objects for all users. */
+  follow(user: UserDescription): boolean {
+    if (user === this.#user || isDeepStrictEqual(user, this.#user)) return false;
     this.#user = user;
     this.#rights = new Rights(user);
+    return true;
   }
 }
 
@@ -83,7 +86,11 @@ export interface Caller {
   readonly account: Account;
   /** `host:port` */
   readonly from: string;
+  /** True for a Redis connection, which stays logged in when its user is disabled. */
+  readonly staysLoggedIn?: boolean;
 }
+
+type ChangeListener = (changed: ReadonlySet<Account>) => void;
 
 /** The right that an HTTP, gRPC or Slack operation needs. */
 export interface OperationNeed {
@@ -100,6 +107,7 @@ export class AccessControl {
   #known: readonly UserDescription[] | undefined;
   readonly #accounts = new Map<string, Account>();
   #default: Account;
+  readonly #listeners = new Set<ChangeListener>();
   readonly #pace = new LoginPace();
   readonly denials = new DenialLog();
   /** Undefined: administrative changes are not recorded. */
@@ -159,21 +167,32 @@ export class AccessControl {
       return;
     }
     this.#known = users;
-    const left = new Set(this.#accounts.keys());
-    for (const user of users ?? []) {
-      left.delete(user.name);
-      const account = this.#accounts.get(user.name);
-      if (account === undefined) this.#accounts.set(user.name, new Account(user));
-      else account.follow(user);
-    }
-    for (const name of left) {
-      if (name === DEFAULT_USER) this.#default.follow(OPEN_USER);
-      else {
-        this.#accounts.get(name)!.isRemoved = true;
+    const changed = this.#updateAccounts(users ?? []);
+    this.#default.isAssumed = false;
+    if (changed.size > 0) for (const listener of this.#listeners) listener(changed);
+  }
+
+  /** Returns the accounts that were changed or removed. */
+  #updateAccounts(users: readonly UserDescription[]): ReadonlySet<Account> {
+    const byName = new Map([OPEN_USER, ...users].map((user) => [user.name, user]));
+    const changed = new Set<Account>();
+    for (const [name, account] of this.#accounts) {
+      const user = byName.get(name);
+      if (user === undefined) {
+        account.isRemoved = true;
         this.#accounts.delete(name);
       }
+      if (user === undefined || account.follow(user)) changed.add(account);
     }
-    this.#default.isAssumed = false;
+    for (const [name, user] of byName)
+      if (!this.#accounts.has(name)) this.#accounts.set(name, new Account(user));
+    return changed;
+  }
+
+  /** `follow` calls the listener when it finds changed or removed users. Returns a function that removes the listener. */
+  onChange(listener: ChangeListener): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   accountNamed(name: string): Account | undefined {
@@ -327,10 +346,13 @@ export function checkCommandRights(
   checkRequest(access, caller, toRightsRequest(bucket, command));
 }
 
-function checkRequest(access: AccessControl, { account, from }: Caller, request: RightsRequest): void {
+function checkRequest(access: AccessControl, caller: Caller, request: RightsRequest): void {
+  const { account, from, staysLoggedIn = false } = caller;
   // The user may have been removed or changed while a stream or a body was read.
   access.follow();
   if (account.isRemoved) throw new QuoinError('NOT_AUTHENTICATED', `user '${account.name}' was removed`);
+  if (!account.user.enabled && !staysLoggedIn)
+    throw new QuoinError('NOT_AUTHENTICATED', `user '${account.name}' was disabled`);
   const denial = account.rights.denial(request);
   if (denial === undefined) return;
   access.denials.add({ ...denial, user: account.name, from });

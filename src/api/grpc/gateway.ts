@@ -9,6 +9,7 @@ import {
   checkRights,
   type OperationNeed,
 } from '../access/access-control.js';
+import { RightsGuard } from '../access/rights-guard.js';
 import type { ConnectionPlaces } from '../connection-places.js';
 
 export interface GrpcServiceOptions {
@@ -62,5 +63,14 @@ export class GrpcGateway {
     const access = this.#options.access();
     invariant(access !== undefined && this.#caller !== undefined, 'the caller of a method is unknown');
     checkRights(access, this.#caller, need);
+  }
+
+  /** Checks these needs now, and returns a guard that checks them again while a stream lasts. */
+  guard(needs: readonly OperationNeed[]): RightsGuard {
+    const access = this.#options.access();
+    invariant(access !== undefined, 'the caller of a method is unknown');
+    return new RightsGuard(access, () => {
+      for (const need of needs) this.check(need);
+    });
   }
 }

@@ -34,7 +34,7 @@ export async function scan(
 ): Promise<void> {
   const { request } = call;
   const bucket = bucketOf(gateway, request.bucket);
-  gateway.check({ right: 'scan', bucket: bucket.name });
+  const guard = gateway.guard([{ right: 'scan', bucket: bucket.name }]);
   const consistency = consistencyOf(request.consistency, bucket);
   const prefix = bytesOf(request.prefix);
   const limit = Buffer.from(String(PAGE_KEYS));
@@ -44,6 +44,7 @@ export async function scan(
   do {
     const args = [Buffer.from(cursor), prefix, limit];
     const page = await submit(gateway, 'quoin.list', bucket, args, { consistency });
+    guard.check();
     const [next, keys] = (Array.isArray(page) ? page : []) as readonly unknown[];
     if (!Array.isArray(keys) || (!Buffer.isBuffer(next) && typeof next !== 'string'))
       throw unexpectedReply('quoin.list');
@@ -61,7 +62,7 @@ export async function range(
   const { request } = call;
   const { reverse: isReverse, keysOnly } = request;
   const bucket = bucketOf(gateway, request.bucket);
-  gateway.check({ right: 'scan', bucket: bucket.name });
+  const guard = gateway.guard([{ right: 'scan', bucket: bucket.name }]);
   const consistency = consistencyOf(request.consistency, bucket);
   const [from, to, prefix] = [bytesOf(request.from), bytesOf(request.to), bytesOf(request.prefix)];
   let left = wholeNumber('limit', request.limit) || Number.POSITIVE_INFINITY;
@@ -75,6 +76,7 @@ export async function range(
       withValues: !keysOnly,
     };
     const { entries, next } = await readEntries(gateway, bucket, query, { consistency });
+    guard.check();
     if (!keysOnly) for (const { key } of entries) gateway.check({ right: 'get', bucket: bucket.name, key });
     left -= entries.length;
     const hasRoom = entries.length === 0 || call.write({ entries });

@@ -30,16 +30,11 @@ export async function watch(
     prefix: bytesOf(request.prefix),
     after: request.after || undefined,
   };
-  const check = (): void => {
-    for (const need of needsOfWatch(watched)) gateway.check(need);
-  };
-  check();
-  const stream = new EventStream(gateway.node, watched);
+  const stream = new EventStream(gateway.node, watched, gateway.guard(needsOfWatch(watched)));
   call.on('cancelled', () => stream.close());
   try {
     while (!stream.isClosed) {
       const events = await stream.next(PROGRESS_MS);
-      check();
       const replies = events.map((event) => ({ changes: changesOf(event), position: stream.textOf(event) }));
       const { position } = stream;
       if (events.length === 0 && position !== undefined) replies.push({ changes: [], position });

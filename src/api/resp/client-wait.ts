@@ -1,13 +1,18 @@
 /**
  * A connection's command that waits (`server/waits`). Later commands wait behind it, but the socket is still read: otherwise the end of the
  * connection would go unnoticed, and the command would take an element for a client that is gone.
+ *
+ * Invariant: no attempt begins after the user has lost its right, but what a write in flight has taken is always sent.
  */
 import { LIMITS } from '../../base/limits.js';
-import type { Completion } from '../../replication/request.js';
+import type { Completion, Request, Route } from '../../replication/request.js';
 import type { RunningWait } from '../../server/waits/wait.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../store/reply.js';
+import type { AccessControl } from '../access/access-control.js';
 import type { RequestParser } from './parser.js';
 import type { PendingReply } from './pending.js';
+import { refusalOfRights } from './rights.js';
+import type { ServerState } from './server-state.js';
 import type { WaitingCommand } from './session.js';
 
 /** Memory for a chunk besides its bytes. */
@@ -17,15 +22,19 @@ const UNBLOCKED = new ErrorReply('WRONG_ARGUMENTS', 'UNBLOCKED client unblocked 
 /** It is never sent: as in Redis the connection ends without a reply, so that clients repeat the command when they have reconnected. */
 const ENDED = ErrorReply.of('SHUTTING_DOWN', 'the connection has ended');
 
-export class ClientWait implements Completion, WaitingCommand {
+export class ClientWait implements Completion, Route, WaitingCommand {
   /** Undefined: the command does not wait. */
   running: RunningWait | undefined;
   readonly #pending: PendingReply;
   readonly #parser: RequestParser;
   readonly #chunks: Buffer[] = [];
+  readonly #server: ServerState;
   #heldBytes: number;
+  /** Set when the command has lost its right or its connection. */
+  #failure: ErrorReply | undefined;
 
-  constructor(pending: PendingReply, parser: RequestParser) {
+  constructor(pending: PendingReply, parser: RequestParser, server: ServerState) {
+    this.#server = server;
     this.#pending = pending;
     this.#parser = parser;
     this.#heldBytes = parser.unreadBytes;
@@ -54,11 +63,33 @@ export class ClientWait implements Completion, WaitingCommand {
   }
 
   end(): void {
-    this.running?.end(ENDED);
+    this.#fail(ENDED);
   }
 
-  complete(reply: Reply): void {
+  checkRights(access: AccessControl): void {
+    const { owner, entry, args } = this.#pending;
+    if (this.#failure !== undefined || entry === undefined) return;
+    const denial = refusalOfRights(owner.session, entry, args, access);
+    if (denial !== undefined) this.#fail(denial);
+  }
+
+  #fail(failure: ErrorReply): void {
+    this.#failure = failure;
+    this.running?.end(failure);
+  }
+
+  /** Sends an attempt of the command to the store. */
+  submit(request: Request): void {
+    this.#server.access.follow();
+    if (this.#failure === undefined) this.#server.node.submit(request);
+    else request.completion.complete(this.#failure);
+  }
+
+  complete(result: Reply): void {
     const pending = this.#pending;
+    this.#server.access.follow();
+    // A read takes nothing, so its result can still be withheld.
+    const reply = pending.isWrite ? result : (this.#failure ?? result);
     const { session } = pending.owner;
     session.wait = undefined;
     session.lastActiveMs = performance.now();

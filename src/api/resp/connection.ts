@@ -43,6 +43,7 @@ import { COMMAND, INCOMPLETE, MALFORMED, REFUSED, RequestParser } from './parser
 import type { Postponed } from './pause.js';
 import { PendingReply, type ReplyOwner, StoreRequest } from './pending.js';
 import { ReplyQueue } from './reply-queue.js';
+import { refusalOfRights } from './rights.js';
 import { refusalOfKeys } from './routing.js';
 import type { ServerState } from './server-state.js';
 import { type CallTarget, type ClientLink, ClientSession } from './session.js';
@@ -145,7 +146,6 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.#isReading = true;
     this.#isWaiting = false;
     this.#server.access.follow();
-    if (this.session.account.isRemoved) this.shutdown();
     this.#turnStartedAtMs = performance.now();
     this.#refreshBucket();
     while (!this.#closing && !this.#isWaiting) {
@@ -276,11 +276,11 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     );
     this.#replies.append(pending);
     session.tracking?.submitted(session.bucket, definition, args);
-    const wait = new ClientWait(pending, this.#parser);
+    const wait = new ClientWait(pending, this.#parser, this.#server);
     const request = this.#requestOf(definition, args, 'linearizable', wait);
     if (isWrite) this.pendingWrites++;
     session.wait = wait;
-    wait.running = this.#server.node.wait(request);
+    wait.running = this.#server.node.wait(request, wait);
     if (this.#inputEnded) wait.inputEnded();
   }
 
@@ -367,7 +367,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.#isPostponed = false;
     this.#behindOthers = undefined;
     const { args } = this.#parser;
+    // The user may have changed while the command waited for earlier ones.
+    const denial = entry && refusalOfRights(this.session, entry, args, this.#server.access);
     if (entry === undefined) this.#carryOut();
+    else if (denial !== undefined) this.#reject(entry, args, denial);
     else if (entry.data === undefined) this.#runHere(entry, args);
     else this.#toStore(entry, entry.data, args);
     return this.#behindOthers === undefined;

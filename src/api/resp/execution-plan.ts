@@ -81,7 +81,11 @@ export class ExecutionPlan implements ReplyTransform {
     return Promise.all(replies.map((one) => Promise.resolve(one)));
   }
 
-  #runHere({ entry, args }: QueuedCall): Reply | Promise<Reply> {
+  #runHere(call: QueuedCall): Reply | Promise<Reply> {
+    const { entry, args } = call;
+    // The user may have changed while the store ran its part.
+    const denial = refusalOfQueued(this.#client, call, this.#server.access);
+    if (denial !== undefined) return denial;
     const outcome = runConnectionCommand(entry, this.#client, args, this.#server);
     if (outcome === ANSWERED) return NOT_IN_TRANSACTION;
     const reply = outcome instanceof PipelinedReply ? outcome.reply : outcome;

@@ -1,6 +1,7 @@
 /** Logging in, as AUTH and HELLO do it. */
 import { ErrorReply, type Reply } from '../../store/reply.js';
 import type { Account } from '../access/access-control.js';
+import { applyChangedRights } from './revocation.js';
 import type { ServerState } from './server-state.js';
 import type { ClientSession } from './session.js';
 
@@ -29,7 +30,9 @@ export function logIn(
     } catch (error) {
       return ErrorReply.from(error);
     }
+    const isOtherUser = account !== client.account;
     client.logIn(account);
+    if (isOtherUser) applyChangedRights(client, server);
     // Cluster clients do not send SELECT, so a user with one bucket gets it selected.
     const { onlyBucket } = account.rights;
     const bucket = onlyBucket === undefined ? undefined : server.node.bucketByName(onlyBucket);

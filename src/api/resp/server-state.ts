@@ -92,7 +92,7 @@ export class ServerState {
     this.missingCommands = new MissingCommands(logger);
     this.node = node;
     this.traffic = node.traffic.resp;
-    this.tracking = new Tracking(node);
+    this.tracking = new Tracking(node, access);
     this.limits = limits;
     this.access = access;
     this.table = table;

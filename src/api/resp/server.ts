@@ -15,6 +15,7 @@ import { closeLingering } from '../lingering-close.js';
 import { createCommandTable } from './commands/index.js';
 import { ClientConnection } from './connection.js';
 import { MAX_CLIENTS, MAX_CLIENTS_OF_ADDRESS } from './messages.js';
+import { applyChangedRights } from './revocation.js';
 import { type RespLimits, ServerState } from './server-state.js';
 import { TurnLoop } from './turn-loop.js';
 
@@ -22,7 +23,7 @@ import { TurnLoop } from './turn-loop.js';
 const CLOSE_GRACE_MS = 1000;
 /** A peer that vanished without closing is noticed after this. */
 const KEEP_ALIVE_MS = 300_000;
-/** How often the server looks for idle connections and removed users. */
+/** How often the server looks for idle connections and changed users. */
 const SWEEP_MS = 1000;
 
 /** Options of accepted connections. */
@@ -67,6 +68,7 @@ class RespServer {
   readonly #loop: TurnLoop;
   readonly #descriptorBound: number | undefined;
   readonly #sweeping: NodeJS.Timeout;
+  readonly #stopFollowingUsers: () => void;
   #nextConnectionId = 1;
 
   constructor(options: RespServerOptions) {
@@ -82,6 +84,13 @@ class RespServer {
       logger,
     );
     this.state.sync = sync ?? 'always';
+    const { state } = this;
+    this.#stopFollowingUsers = state.access.onChange((changed) => {
+      for (const client of state.sessions.values())
+        if (changed.has(client.account)) applyChangedRights(client, state);
+    });
+    // Requests that wait fail as soon as a new map arrives, even if no client sends anything.
+    node.invite({ beginTurn: () => {}, endTurn: () => state.access.follow() });
     this.#loop = new TurnLoop(node);
     this.#descriptorBound = descriptorBound;
     this.#sweeping = setInterval(() => this.#sweep(), SWEEP_MS).unref();
@@ -93,12 +102,9 @@ class RespServer {
     const idleMs = settings.idleTimeoutSeconds * 1000;
     const nowMs = performance.now();
     for (const client of [...sessions.values()]) {
-      const { account, lastActiveMs, link, isSubscriber, subscriptions } = client;
+      const { lastActiveMs, link, isSubscriber } = client;
       const isIdle = idleMs > 0 && link.inflight === 0 && !isSubscriber && nowMs - lastActiveMs >= idleMs;
-      // As in Redis, a user that may no longer hear a channel is disconnected from it.
-      if (isIdle || subscriptions?.arePermitted() === false) link.destroy();
-      // The user may have removed itself and still wait for the reply.
-      else if (account.isRemoved) link.shutdown();
+      if (isIdle) link.destroy();
     }
   }
 
@@ -143,6 +149,7 @@ class RespServer {
     }
     for (const { link } of [...sessions.values()]) link.destroy();
     this.state.tracking.close();
+    this.#stopFollowingUsers();
   }
 }
 

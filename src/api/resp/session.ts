@@ -5,7 +5,7 @@ import type { QuorumChoice, ReadConsistency } from '../../replication/request.js
 import type { CommandDefinition } from '../../store/command.js';
 import type { PushReply, Reply } from '../../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../../store/types.js';
-import type { Account } from '../access/access-control.js';
+import type { AccessControl, Account } from '../access/access-control.js';
 import type { ConnectionEnds } from '../connection-places.js';
 import type { CommandEntry } from './command-entry.js';
 import type { HeldLocks } from './held-locks.js';
@@ -80,6 +80,8 @@ export interface WaitingCommand {
   unblock(isError: boolean): boolean;
   /** The client has ended its side. It may still read the reply of a command that need not wait. */
   inputEnded(): void;
+  /** Fails the command if its user may no longer run it. */
+  checkRights(access: AccessControl): void;
   /** The connection ends. */
   end(): void;
 }

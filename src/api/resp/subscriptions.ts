@@ -3,16 +3,20 @@
  *
  * Invariant: a client that reads too slowly is disconnected, as in Redis, before its messages fill the memory.
  */
+import { rightTo } from '../../access/commands.js';
 import type { Rights } from '../../access/rights.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Channels } from '../../server/channels/channels.js';
 import {
+  type ChangedKey,
   type ChannelMessage,
   SUBSCRIPTION_KINDS,
   type Subscriber,
   type SubscriptionKind,
 } from '../../server/channels/subscriptions.js';
 import { ErrorReply, PushReply, type Reply } from '../../store/reply.js';
+import { ONE_KEY } from '../../store/shapes.js';
+import type { AccessControl } from '../access/access-control.js';
 import { bulk } from './words.js';
 
 /** The session and the connection of a client, as far as messages need them. */
@@ -27,6 +31,7 @@ interface SubscribedClient {
 
 interface SubscriptionServer {
   readonly node: { readonly channels: Channels };
+  readonly access: Pick<AccessControl, 'follow'>;
   slowSubscribers: number;
 }
 
@@ -35,6 +40,12 @@ const WORDS = {
   channel: { subscribed: bulk('subscribe'), unsubscribed: bulk('unsubscribe'), message: bulk('message') },
   pattern: { subscribed: bulk('psubscribe'), unsubscribed: bulk('punsubscribe'), message: bulk('pmessage') },
   shard: { subscribed: bulk('ssubscribe'), unsubscribed: bulk('sunsubscribe'), message: bulk('smessage') },
+} as const;
+
+const RIGHTS = {
+  channel: rightTo('subscribe')!,
+  pattern: rightTo('psubscribe')!,
+  shard: rightTo('ssubscribe')!,
 } as const;
 
 const NO_ROOM = ErrorReply.of('OVERLOADED', 'the clients of this node have too many subscriptions');
@@ -50,14 +61,11 @@ export class ClientSubscriptions implements Subscriber {
   };
   /** Since when a large backlog has lasted. */
   #behindSinceMs: number | undefined;
-  /** The rights by which the subscriptions were last checked. */
-  #checkedRights: Rights;
 
   constructor(client: SubscribedClient, server: SubscriptionServer) {
     this.#client = client;
     this.#server = server;
     this.#channels = server.node.channels;
-    this.#checkedRights = client.account.rights;
   }
 
   get isEmpty(): boolean {
@@ -110,8 +118,16 @@ export class ClientSubscriptions implements Subscriber {
       for (const name of [...this.#names[kind].values()]) this.#remove(kind, name);
   }
 
-  receive({ channel, payload, isSharded }: ChannelMessage, pattern: Buffer | undefined): void {
-    const { link } = this.#client;
+  receive(
+    { channel, payload, isSharded }: ChannelMessage,
+    pattern: Buffer | undefined,
+    changed?: ChangedKey,
+  ): void {
+    // A change of the user may end the subscriptions.
+    this.#server.access.follow();
+    const { link, account } = this.#client;
+    if (this.isEmpty || (changed !== undefined && !account.rights.mayRead(changed.bucket, changed.key)))
+      return;
     if (this.#isTooSlow(link.unsentBytes)) {
       this.#server.slowSubscribers++;
       link.destroy();
@@ -134,13 +150,13 @@ export class ClientSubscriptions implements Subscriber {
     );
   }
 
-  /** May its user still hear all that it is subscribed to? */
+  /** Returns whether the user could still make all these subscriptions. */
   arePermitted(): boolean {
     const { rights } = this.#client.account;
-    if (rights === this.#checkedRights) return true;
-    this.#checkedRights = rights;
     return SUBSCRIPTION_KINDS.every((kind) =>
-      [...this.#names[kind].values()].every((name) => rights.mayHear(name, kind === 'pattern')),
+      [...this.#names[kind].values()].every(
+        (name) => rights.denial({ right: RIGHTS[kind], shape: ONE_KEY, args: [name] }) === undefined,
+      ),
     );
   }
 }

@@ -202,16 +202,16 @@ export class KeyspaceEvents {
   tell(bucket: BucketDescription, change: Change): void {
     const choice = this.#choice;
     const channels = channelsOf(bucket);
+    const changed = { bucket: bucket.name, key: change.key };
+    const deliver = (channel: Buffer, payload: Buffer): void => {
+      this.#subscriptions.deliver({ channel, payload, isSharded: false }, changed);
+    };
     for (const event of eventsOf(change)) {
       if (!choice.has(event)) continue;
       const name = Buffer.from(event.name);
-      if (choice.byKey) this.#deliver(Buffer.concat([Buffer.from(channels.byKey), change.key]), name);
-      if (choice.byEvent) this.#deliver(Buffer.concat([Buffer.from(channels.byEvent), name]), change.key);
+      if (choice.byKey) deliver(Buffer.concat([Buffer.from(channels.byKey), change.key]), name);
+      if (choice.byEvent) deliver(Buffer.concat([Buffer.from(channels.byEvent), name]), change.key);
     }
-  }
-
-  #deliver(channel: Buffer, payload: Buffer): void {
-    this.#subscriptions.deliver({ channel, payload, isSharded: false });
   }
 
   stop(): void {

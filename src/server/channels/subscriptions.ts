@@ -18,9 +18,16 @@ export interface ChannelMessage {
   readonly isSharded: boolean;
 }
 
+/** The key that a keyspace event is about. Only users who may read it get the event. */
+export interface ChangedKey {
+  /** The name of its bucket. */
+  readonly bucket: string;
+  readonly key: Buffer;
+}
+
 export interface Subscriber {
   /** `pattern`: the one that the subscription is to; undefined: it is to the channel itself. */
-  receive(message: ChannelMessage, pattern: Buffer | undefined): void;
+  receive(message: ChannelMessage, pattern: Buffer | undefined, changed?: ChangedKey): void;
 }
 
 /** A channel or a pattern that has subscribers. */
@@ -76,13 +83,13 @@ export class Subscriptions {
   }
 
   /** Gives a message to its subscribers. Returns how many times it was given. */
-  deliver(message: ChannelMessage): number {
+  deliver(message: ChannelMessage, changed?: ChangedKey): number {
     const { channel, isSharded } = message;
     const topic = this.#topics[isSharded ? 'shard' : 'channel'].get(keyOf(channel));
-    let receivers = topic === undefined ? 0 : give(topic, message);
+    let receivers = topic === undefined ? 0 : give(topic, message, changed);
     if (isSharded) return receivers;
     for (const pattern of this.#topics.pattern.values())
-      if (pattern.glob?.matches(channel) === true) receivers += give(pattern, message);
+      if (pattern.glob?.matches(channel) === true) receivers += give(pattern, message, changed);
     return receivers;
   }
 
@@ -101,8 +108,8 @@ export class Subscriptions {
   }
 }
 
-function give({ name, glob, subscribers }: Topic, message: ChannelMessage): number {
+function give({ name, glob, subscribers }: Topic, message: ChannelMessage, changed?: ChangedKey): number {
   const pattern = glob === undefined ? undefined : name;
-  for (const subscriber of subscribers) subscriber.receive(message, pattern);
+  for (const subscriber of subscribers) subscriber.receive(message, pattern, changed);
   return subscribers.size;
 }

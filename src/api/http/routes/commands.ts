@@ -4,6 +4,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { type PlainReply, replyToJson } from '../../../base/plain-reply.js';
 import { checkCommandRights } from '../../access/access-control.js';
 import { EACH_OPERATION } from '../../access/needs.js';
+import { RightsGuard } from '../../access/rights-guard.js';
 import { checkWordCount, collectionCallOf, plainReplyOf } from '../../collection-call.js';
 import { awaitTurn } from '../../collection-turn.js';
 import { bucketNamed, submit } from '../../gateway.js';
@@ -88,7 +89,10 @@ export const awaitCommand: Route = {
     const bucket = bucketNamed(gateway, path.bucket);
     const waitMs = waitIn(call) ?? DEFAULT_WAIT_MS;
     const command = collectionCallOf(wordsIn(body), { bucket, token: undefined, limits: gateway });
-    checkCommandRights(gateway.access, callerOf(request), bucket.name, command);
-    return { ready: await awaitTurn(gateway.node, { bucket, call: command, waitMs, signal: endOf(call) }) };
+    const { access, node } = gateway;
+    const guard = new RightsGuard(access, () =>
+      checkCommandRights(access, callerOf(request), bucket.name, command),
+    );
+    return { ready: await awaitTurn(node, { bucket, call: command, waitMs, signal: endOf(call), guard }) };
   },
 };

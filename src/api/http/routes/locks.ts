@@ -4,6 +4,7 @@ import { parseDurationMs } from '../../../server/configuration/index.js';
 import { MAX_LEASE_MS } from '../../../store/locks.js';
 import { checkRights } from '../../access/access-control.js';
 import { EACH_OPERATION } from '../../access/needs.js';
+import { RightsGuard } from '../../access/rights-guard.js';
 import { bucketNamed, checkKey } from '../../gateway.js';
 import { LONGEST_LOCK_WAIT_MS, LockQueue } from '../../lock-queue.js';
 import { tokenOf } from '../choices.js';
@@ -34,8 +35,9 @@ function durationOf(
 function lockOf({ gateway, path, query, request }: HttpCall) {
   const bucket = bucketNamed(gateway, path.bucket);
   const name = checkKey(gateway, query.required('key'));
-  checkRights(gateway.access, callerOf(request), { right: 'set', bucket: bucket.name, key: name });
-  return { bucket, name, token: tokenOf(query) ?? 0 };
+  const need = { right: 'set', bucket: bucket.name, key: name };
+  const guard = new RightsGuard(gateway.access, () => checkRights(gateway.access, callerOf(request), need));
+  return { bucket, name, token: tokenOf(query) ?? 0, guard };
 }
 
 export const takeLock: Route = {

@@ -6,6 +6,7 @@ import { Readable } from 'node:stream';
 import { QuoinError } from '../../../base/errors.js';
 import { parseDurationMs } from '../../../server/configuration/index.js';
 import { checkRights } from '../../access/access-control.js';
+import { RightsGuard } from '../../access/rights-guard.js';
 import { bucketNamed } from '../../gateway.js';
 import { EventStream, eventsOnce, jsonChanges, needsOfWatch, type WatchedKeys } from '../../watching.js';
 import { callerOf } from '../guard.js';
@@ -23,11 +24,9 @@ export function waitIn({ query }: HttpCall): number | undefined {
   throw new QuoinError('WRONG_ARGUMENTS', 'wait must be a duration of at most 60s, such as 10s');
 }
 
-/** `check` throws when the caller has lost its rights. */
 export interface CallerStream {
   readonly watched: WatchedKeys;
   readonly stream: EventStream;
-  readonly check: () => void;
 }
 
 /** Begins to watch what the caller asks for, until it disconnects or the server closes. */
@@ -37,26 +36,24 @@ export function openStream({ gateway, path, query, request, reply }: HttpCall): 
   const resumed = request.headers['last-event-id'];
   const after = typeof resumed === 'string' && resumed !== '' ? resumed : query.text('after');
   const watched = { bucket, prefix, after };
-  const check = (): void => {
+  const guard = new RightsGuard(gateway.access, () => {
     for (const need of needsOfWatch(watched)) checkRights(gateway.access, callerOf(request), need);
-  };
-  check();
-  const stream = new EventStream(gateway.node, watched);
+  });
+  const stream = new EventStream(gateway.node, watched, guard);
   const end = (): void => stream.close();
   gateway.closing.addEventListener('abort', end, { once: true });
   reply.raw.once('close', () => {
     gateway.closing.removeEventListener('abort', end);
     end();
   });
-  return { watched, stream, check };
+  return { watched, stream };
 }
 
 /** One event for each transaction, with a line of data for each of its changes. */
-async function* serverSentEvents({ stream, check }: CallerStream): AsyncGenerator<string, void> {
+async function* serverSentEvents(stream: EventStream): AsyncGenerator<string, void> {
   try {
     while (!stream.isClosed) {
       const events = await stream.next(PROGRESS_MS);
-      check();
       for (const event of events) {
         const position = stream.textOf(event);
         const data = jsonChanges(event, position).map((change) => `data: ${JSON.stringify(change)}\n`);
@@ -93,13 +90,12 @@ export const watchKeys: Route = {
   async handle(call) {
     const { reply } = call;
     const waitMs = waitIn(call);
-    const opened = openStream(call);
-    const { stream, watched } = opened;
+    const { stream, watched } = openStream(call);
     if (waitMs !== undefined) {
       const { events, position } = await eventsOnce(stream, waitMs, watched.after === undefined);
       return { changes: events.flatMap((event) => jsonChanges(event, stream.textOf(event))), position };
     }
     reply.type('text/event-stream').header('cache-control', 'no-store').header('x-accel-buffering', 'no');
-    return reply.send(Readable.from(serverSentEvents(opened), { objectMode: false }));
+    return reply.send(Readable.from(serverSentEvents(stream), { objectMode: false }));
   },
 };

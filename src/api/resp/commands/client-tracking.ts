@@ -95,6 +95,9 @@ async function begin(
   client.tracking = tracking;
   tracking.mode = mode;
   server.tracking.enter(tracking);
+  // The prefixes are added first, so that a change of the user during the wait is checked against them.
+  const names = prefixes.map((prefix) => prefix.toString('latin1'));
+  if (mode.isBroadcast) for (const name of names.length === 0 ? [''] : names) tracking.prefixes.add(name);
   let timer: NodeJS.Timeout | undefined;
   // What the client reads behind this reply need not be read again.
   await Promise.race([
@@ -106,8 +109,6 @@ async function begin(
   clearTimeout(timer);
   const hasDisconnected = client.tracking !== tracking;
   if (hasDisconnected || !mode.isBroadcast) return OK;
-  const names = prefixes.map((prefix) => prefix.toString('latin1'));
-  for (const name of names.length === 0 ? [''] : names) tracking.prefixes.add(name);
   server.tracking.follow(tracking.bucket).listeners.add(tracking);
   return OK;
 }

@@ -51,7 +51,7 @@ export const quoinCall: ConnectionCommand = {
     const call = collectionCallOf(words.slice(start), { bucket, token: options.token, limits });
     checkCommandRights(
       access,
-      { account: client.account, from: client.link.remoteAddress },
+      { account: client.account, from: client.link.remoteAddress, staysLoggedIn: true },
       bucket.name,
       call,
     );

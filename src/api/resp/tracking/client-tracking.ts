@@ -19,6 +19,7 @@ import { type TouchedKey, touchedKeys } from './touched-keys.js';
 import type { KeyHolder } from './tracked-bucket.js';
 import type { Tracking } from './tracking.js';
 
+const TRACKING_RIGHT = rightTo('client|tracking')!;
 const INVALIDATE = bulk('invalidate');
 /** For NOLOOP: own writes that are remembered until the watch tells of them, and the longest value. Others are told like the writes of other clients. */
 const MOST_OWN_WRITES = 1000;
@@ -81,14 +82,12 @@ export class ClientTracking implements KeyHolder {
   readonly #tracking: Tracking;
   /** Undefined: it has disconnected, or wants to hear no more. */
   #client: TrackedClient | undefined;
-  #checkedRights: Rights;
 
   constructor(tracking: Tracking, client: TrackedClient, mode: TrackingMode) {
     this.#tracking = tracking;
     this.#client = client;
     this.bucket = client.bucket;
     this.mode = mode;
-    this.#checkedRights = client.account.rights;
   }
 
   /** CLIENT CACHING was called for the next command. */
@@ -169,23 +168,43 @@ export class ClientTracking implements KeyHolder {
   }
 
   forget(keys: readonly string[] | undefined): void {
+    // A change of the user may end this tracking.
+    this.#tracking.access.follow();
     const client = this.#client;
     if (keys === undefined) this.#ownWrites = [];
     // Without protocol 3 there are no messages between replies.
     if (client?.protocol !== 3) return;
     const isTooSlow = client.link.unsentBytes > LIMITS.maxSubscriberBacklogBytes;
-    if (isTooSlow || !this.#mayListen(client)) client.link.destroy();
+    if (isTooSlow) client.link.destroy();
     else {
       const names = keys?.map((key) => Buffer.from(key, 'latin1')) ?? null;
       client.link.push(new PushReply([[INVALIDATE, names]]));
     }
   }
 
-  /** May its user still know which keys there are? */
-  #mayListen({ account: { rights } }: TrackedClient): boolean {
-    if (!this.mode.isBroadcast || rights === this.#checkedRights) return true;
-    this.#checkedRights = rights;
-    return [...this.prefixes].every((prefix) => denialOfListener(rights, this.bucket, prefix) === undefined);
+  /** Returns whether the user could still turn this tracking on. */
+  isPermitted(): boolean {
+    const rights = this.#client?.account.rights;
+    return (
+      rights?.mayAtAll(TRACKING_RIGHT) === true &&
+      [...this.prefixes].every((prefix) => denialOfListener(rights, this.bucket, prefix) === undefined)
+    );
+  }
+
+  /**
+   * Called when the user's rights have changed. The client forgets all that it has read, so it hears only of keys that it reads under the new
+   * rights. Returns the tracking to use from now on.
+   */
+  restart(): ClientTracking {
+    const client = this.#client;
+    if (client === undefined || this.mode.isBroadcast) return this;
+    // The old tracking stays listed at its keys until they change, like that of a client that has disconnected.
+    const next = new ClientTracking(this.#tracking, client, this.mode);
+    next.#choice = this.#choice;
+    this.#tracking.enter(next);
+    this.end();
+    next.forget(undefined);
+    return next;
   }
 
   end(): void {

@@ -1,17 +1,20 @@
 /** Client-side caching for all clients of one Redis-protocol server. */
 import type { NodeServer } from '../../../server/types.js';
 import type { BucketDescription } from '../../../store/types.js';
+import type { AccessControl } from '../../access/access-control.js';
 import { type KeyHolder, TrackedBucket } from './tracked-bucket.js';
 
 const TICK_MS = 1000;
 
 export class Tracking {
+  readonly access: Pick<AccessControl, 'follow'>;
   readonly #node: NodeServer;
   readonly #clients = new Set<KeyHolder>();
   readonly #buckets = new Map<number, TrackedBucket>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(node: NodeServer) {
+  constructor(node: NodeServer, access: Pick<AccessControl, 'follow'>) {
+    this.access = access;
     this.#node = node;
   }
 
