@@ -1,13 +1,18 @@
 /**
  * One project for each tier (`test/tiers.ts`) and kind of test. In-process files run first, one for each processor. Files with real
- * nodes follow, three at a time, because they mostly wait. The serial files run last.
+ * nodes follow, three at a time, because they mostly wait. The files that share a cluster or need the machine alone run last.
  */
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { COMPILED } from './test/support/compiled-sources.js';
 import { SlowestFiles } from './test/support/slowest-files.js';
-import { FULL_IN_PROCESS_FILES, QUICK_PROCESS_FILES, SERIAL_PROCESS_FILES } from './test/tiers.js';
+import {
+  FULL_IN_PROCESS_FILES,
+  QUICK_PROCESS_FILES,
+  SERIAL_PROCESS_FILES,
+  SHARED_CLUSTER_FILES,
+} from './test/tiers.js';
 
 /** Tests use the sources as `compiled-sources.ts` has compiled them. */
 const resolve = { alias: [{ find: /^(\.\.\/)+(?=(src|sim)\/)/, replacement: `${COMPILED}/` }] };
@@ -39,6 +44,8 @@ const PROCESS = {
   sequence: { groupOrder: 1 },
 };
 
+const ONE_AT_A_TIME = { ...PROCESS, maxWorkers: 1 };
+
 const PROJECTS = [
   {
     ...IN_PROCESS,
@@ -47,24 +54,29 @@ const PROJECTS = [
     exclude: ['test/process/**', '**/node_modules/**', ...FULL_IN_PROCESS_FILES],
   },
   { ...PROCESS, name: 'quick:process', include: QUICK_PROCESS_FILES },
+  {
+    ...ONE_AT_A_TIME,
+    name: 'quick:process-shared',
+    include: SHARED_CLUSTER_FILES,
+    sequence: { groupOrder: 2 },
+  },
   { ...IN_PROCESS, name: 'full:in-process', include: FULL_IN_PROCESS_FILES },
   {
     ...PROCESS,
     name: 'full:process',
     include: ['test/process/**/*.test.ts'],
-    exclude: [...QUICK_PROCESS_FILES, ...SERIAL_PROCESS_FILES],
+    exclude: [...QUICK_PROCESS_FILES, ...SHARED_CLUSTER_FILES, ...SERIAL_PROCESS_FILES],
   },
   {
-    ...PROCESS,
+    ...ONE_AT_A_TIME,
     name: 'full:process-serial',
     include: SERIAL_PROCESS_FILES,
-    maxWorkers: 1,
-    sequence: { groupOrder: 2 },
+    sequence: { groupOrder: 3 },
   },
 ];
 
 const LONG = /\/test\/(sim|process\/(churn|damage|documented-examples|hosts|large-slot|released-data|stop))/;
-const LISTED = [...QUICK_PROCESS_FILES, ...FULL_IN_PROCESS_FILES];
+const LISTED = [...QUICK_PROCESS_FILES, ...SHARED_CLUSTER_FILES, ...FULL_IN_PROCESS_FILES];
 
 function rank({ moduleId }: TestSpecification): number {
   const position = LISTED.findIndex((path) => moduleId.endsWith(`/${path}`));

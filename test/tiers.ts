@@ -3,7 +3,7 @@
  * A file in `test/process` belongs to the full tier and any other file to the quick tier, unless a list here names it.
  */
 
-/** Files with real nodes in the quick tier, longest first. */
+/** Files with real nodes in the quick tier, in the order in which they start. */
 export const QUICK_PROCESS_FILES = [
   'test/process/redis-packages.test.ts',
   'test/process/update.test.ts',
@@ -13,16 +13,44 @@ export const QUICK_PROCESS_FILES = [
   'test/process/dashboard.test.ts',
   'test/process/restart.test.ts',
   'test/process/client-failover.test.ts',
-  'test/process/grpc.test.ts',
-  'test/process/quick-commands.test.ts',
 ];
 
-/** In-process files that are too long for the quick tier, longest first. */
+/** Feature tests of the quick tier that share one cluster (`test/support/shared-cluster.ts`). They run one at a time. */
+export const SHARED_CLUSTER_FILES = [
+  'test/process/keys-together.test.ts',
+  'test/process/channels.test.ts',
+  'test/process/waiting.test.ts',
+];
+
+/** In-process files that are too long for the quick tier, in the order in which they start. */
 export const FULL_IN_PROCESS_FILES = [
   'test/sim/without-bugs.test.ts',
+  'test/sim/raft-mutations.test.ts',
+  'test/sim/seeds.test.ts',
+  'test/sim/levels.test.ts',
   'test/sim/log-mutations.test.ts',
   'test/sim/replacements.test.ts',
+  'test/sim/eventual-mutations.test.ts',
+  'test/server/slot-moves.test.ts',
+  'test/server/configured-anew.test.ts',
+  'test/protocol/swim/scale.test.ts',
+  'test/server/side-by-side.test.ts',
+  'test/sim/log-replicas.test.ts',
+  'test/sim/pieces.test.ts',
+  'test/sim/queues.test.ts',
+  'test/sim/collections.test.ts',
+  'test/sim/locks.test.ts',
+  'test/sim/watch-mutations.test.ts',
+  'test/sim/primary-mutations.test.ts',
+  'test/sim/store-mutations.test.ts',
+  'test/sim/full-disk-mutations.test.ts',
   'test/sim/side-by-side.test.ts',
+  'test/sim/keys-together.test.ts',
+  'test/server/rebalancing.test.ts',
+  'test/server/ring-splits.test.ts',
+  'test/server/reused-ids.test.ts',
+  'test/server/growing.test.ts',
+  'test/protocol/anti-entropy/anti-entropy.test.ts',
 ];
 
 /** Files of the full tier that assert that no leader changes. They run one at a time, because load alone can start an election. */

@@ -5,7 +5,7 @@ import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { FULL_IN_PROCESS_FILES, QUICK_PROCESS_FILES, SERIAL_PROCESS_FILES } from '../tiers.js';
+import * as lists from '../tiers.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TEST_FILE = /\.(test|spec)\.[cm]?[jt]sx?$/;
@@ -33,7 +33,7 @@ test('every test file is in exactly one tier', async () => {
 
 test('the lists of the tiers name only files that exist', () => {
   const files = findTestFiles();
-  const listed = [...QUICK_PROCESS_FILES, ...FULL_IN_PROCESS_FILES, ...SERIAL_PROCESS_FILES];
+  const listed = Object.values(lists).flat();
   expect(listed.filter((path) => !files.includes(path))).toEqual([]);
 });
 

@@ -3,7 +3,7 @@ import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { open } from 'lmdb';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { QuoinError } from '../../src/base/errors.js';
 import { TOKEN_END } from '../../src/base/slots.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
@@ -12,6 +12,7 @@ import type { DiskBatch, DiskTable, DiskWrite } from '../../src/engine/types.js'
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
 import { mayPass } from '../../src/env/system-errors.js';
+import { variants } from '../support/effort.js';
 import { testDiskStore } from './disk-store-conformance.js';
 import { commit, contents, writeOf } from './disk-writes.js';
 import { openLmdb, removeDirectory, temporaryDirectory, zeroLeaf } from './support-lmdb.js';
@@ -266,7 +267,7 @@ describe('the LMDB store', () => {
       await opened.close();
     }
     const idle = openLmdb(directory);
-    await vi.waitFor(() => expect(idle.failure).toEqual(damage), 20_000);
+    await expect.poll(() => idle.failure).toEqual(damage);
     await idle.close();
   });
 
@@ -286,7 +287,7 @@ describe('the LMDB store', () => {
     const opened = openLmdb(directory);
     const table = opened.openTable('t');
     // Pages are freed and used again for other things while the rest is looked at.
-    for (let version = 2; version < 8; version++) {
+    for (const version of variants([2, 3, 4, 5, 6, 7], 3)) {
       const gone = Array.from({ length: 500 }, (_, i) => `key ${version * 3000 + i}`);
       for (const name of gone) model.delete(name);
       const changes = [

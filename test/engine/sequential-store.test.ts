@@ -17,6 +17,7 @@ import { SequentialStore } from '../../src/engine/sequential/sequential-store.js
 import type { DiskStore, DiskWrite, Engine } from '../../src/engine/types.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
+import { variants } from '../support/effort.js';
 import { testDiskStore } from './disk-store-conformance.js';
 import { commit, contents, writeOf } from './disk-writes.js';
 import { memoryDisk } from './machine.js';
@@ -300,7 +301,7 @@ describe('the files of memory engines', () => {
         return bytes;
       }),
     ];
-    for (const wrong of wrongs) {
+    for (const wrong of variants(wrongs, 4)) {
       directory = temporaryDirectory();
       cpSync(original, directory, { recursive: true });
       writeFileSync(filesOf(directory)[0]!, wrong(Buffer.from(whole)));

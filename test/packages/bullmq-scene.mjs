@@ -5,7 +5,7 @@ import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
 /** A busy machine adds this number of jobs within the time-out of a request. */
 const BULK_JOBS = 200;
 const LOOK_EVERY_MS = 25;
-const PATIENCE_MS = process.env.QUOIN_EFFORT === undefined ? 50_000 : 250_000;
+const PATIENCE_MS = 250_000;
 
 /** Waits until `read` gives something true. */
 export async function until(what, read) {

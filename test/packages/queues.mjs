@@ -18,13 +18,17 @@ async function play(place, [name, run], number) {
   }
 }
 
+/** Runs the large cases one at a time, because each of them keeps the group busy. */
+export async function playLargeCases(place) {
+  for (const [number, each] of Object.entries(LARGE_CASES).entries())
+    await play(place, each, `large-${number}`);
+}
+
 export default {
   async bullmq(place) {
     await Promise.all(Object.entries(CASES).map((each, number) => play(place, each, number)));
-    if (!IS_CAMPAIGN) return;
-    // One at a time, because each of them keeps the group busy.
-    for (const [number, each] of Object.entries(LARGE_CASES).entries())
-      await play(place, each, `large-${number}`);
+    // Only a campaign also kills a leader during the large cases.
+    if (IS_CAMPAIGN) await playLargeCases(place);
   },
 
   async bull(place) {

@@ -16,8 +16,7 @@ const FILES = [
   './queues.mjs',
   './sessions.mjs',
 ];
-/** A campaign also has large queues. */
-const TIMEOUT_MS = process.env.QUOIN_EFFORT === undefined ? 60_000 : 300_000;
+const TIMEOUT_MS = 300_000;
 
 const programs = {};
 // One after the other, since some CommonJS packages require ES modules, which must not be half loaded then.

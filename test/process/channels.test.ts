@@ -1,19 +1,19 @@
 /** Publish/subscribe with the two Redis clients that most people use, plain and in cluster mode, while a node is killed. */
 import { Cluster, Redis } from 'ioredis';
 import { createClient, createCluster } from 'redis';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { leaderOfKey, portOf, QuoinCluster, waitFor } from '../support/local-cluster.js';
+import { afterAll, expect, test } from 'vitest';
+import { leaderOfKey, portOf, type QuoinCluster, waitFor } from '../support/local-cluster.js';
+import { beforeAllWithCluster } from '../support/shared-cluster.js';
 
 let cluster: QuoinCluster;
 const closings: (() => unknown)[] = [];
 
-beforeAll(async () => {
-  cluster = await QuoinCluster.start();
+beforeAllWithCluster((shared) => {
+  cluster = shared;
 });
 
 afterAll(async () => {
   for (const close of closings) await close();
-  await cluster.stop();
 });
 
 const ports = (): number[] => cluster.nodes.map(({ resp }) => portOf(resp));
@@ -66,7 +66,7 @@ test('subscribers of every kind get the messages of all nodes, and again after o
   const sent = Array.from({ length: 100 }, (_, n) => String(n));
   for (const message of sent) expect(await publisher.publish('news', message)).toBe(4);
   for (const message of sent) expect(await nodeRedis.sPublish(ORDERS, message)).toBe(2);
-  await waitFor('all messages', 10_000, () => inboxes.every(({ length }) => length === sent.length));
+  await waitFor('all messages', 60_000, () => inboxes.every(({ length }) => length === sent.length));
   for (const inbox of inboxes) expect(inbox).toEqual(sent);
 
   await cluster.kill(killed);

@@ -2,7 +2,7 @@
  * Nodes that go and come back, in real processes under load from real clients: whatever they missed, all copies of an
  * eventual bucket are equal in the end, by each means alone.
  *
- * `QUOIN_EFFORT=1 QUOIN_AWAY_SECONDS=60 npm test -- test/process/churn.test.ts` keeps nodes away for a minute of full load; `QUOIN_SEED`
+ * `QUOIN_AWAY_SECONDS=60 npm test -- test/process/churn.test.ts` keeps nodes away for a minute of full load; `QUOIN_SEED`
  * gives another seed.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

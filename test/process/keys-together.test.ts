@@ -6,21 +6,22 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Cluster } from 'ioredis';
 import { createClient, createCluster } from 'redis';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import { QUOIN } from '../../bench/support/checkout.js';
 import { splitAddress } from '../../src/base/address.js';
-import { QuoinCluster } from '../support/local-cluster.js';
+import type { QuoinCluster } from '../support/local-cluster.js';
+import { beforeAllWithCluster } from '../support/shared-cluster.js';
 
 let cluster: QuoinCluster;
 let directory: string;
 
-beforeAll(async () => {
+// Cluster clients cannot select a bucket, so this file has the bucket `default` of the shared cluster.
+beforeAllWithCluster((shared) => {
   directory = mkdtempSync(join(tmpdir(), 'quoin-together-'));
-  cluster = await QuoinCluster.start({ args: ['--set', 'buckets[0].keys=together'] });
+  cluster = shared;
 });
 
-afterAll(async () => {
-  await cluster?.stop();
+afterAll(() => {
   rmSync(directory, { recursive: true, force: true, maxRetries: 20 });
 });
 

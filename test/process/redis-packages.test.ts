@@ -7,13 +7,12 @@ import { type RunningProcess, startProcess } from '../../bench/support/processes
 import { SPREAD_KEYS } from '../../bench/support/quoin-cluster.js';
 import { installPackages, PACKAGES_FOLDER } from '../../bench/support/redis-packages.js';
 import { cleanUp, end, ROOT, runNode } from '../support/applications.js';
-import { IS_CAMPAIGN } from '../support/effort.js';
 import { INSTALL_TIMEOUT_MS } from '../support/installation.js';
 import { type ClusterNode, QuoinCluster } from '../support/local-cluster.js';
 import { installedVersions, listedPackages } from '../support/redis-packages.js';
 
-/** A campaign also has large queues. */
-const ROUND_TIMEOUT_MS = IS_CAMPAIGN ? 330_000 : 90_000;
+/** Longer than the deadline in `run.mjs`, which names the program that hangs. */
+const ROUND_TIMEOUT_MS = 330_000;
 const PACKAGES = listedPackages();
 
 interface Answer {

@@ -4,7 +4,6 @@ import { dirname } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { expectFailure, type Outcome, quoin } from '../cli/memory-io.js';
 import { connect } from '../support/applications.js';
-import { IS_CAMPAIGN } from '../support/effort.js';
 import { PATIENCE_MS } from '../support/fleet.js';
 import { QuoinCluster } from '../support/local-cluster.js';
 import { SteadyClients } from '../support/steady-clients.js';
@@ -75,22 +74,20 @@ describe('a cluster of three nodes', () => {
   });
 });
 
-// The other topologies are left to the campaign. `test/cli/absence.test.ts` has what the check says about them.
-if (IS_CAMPAIGN)
-  test('the primary of a shard with one replica hands over before it stops', async () => {
-    const cluster = await QuoinCluster.start({ nodes: 2, args: ['--preset', 'simple'] });
-    onTestFinished(() => cluster.stop());
-    const [primary, replica] = cluster.nodes.map(({ id }) => id) as [string, string];
-    expect(await without(cluster, replica)).toBe(`0 ${replica} may be taken down`);
-    expect(await without(cluster, primary)).toContain(`\`quoin cluster failover shard0 --to ${replica}\``);
-    const clients = await startClients(cluster, ['default']);
-    expect((await restart(cluster, primary)).err).toBe('');
-    await clients.check();
-    expect(await without(cluster, primary)).toBe(`0 ${primary} may be taken down`);
-    // This built-in bucket waits for a replica.
-    await fetch(`http://${cluster.node(primary).http}/v1/kv/primary/key`, { method: 'PUT', body: 'value' });
-    expect(await without(cluster, primary)).toMatch(/^1 .*: bucket primary would be read-only$/);
-  });
+test('the primary of a shard with one replica hands over before it stops', async () => {
+  const cluster = await QuoinCluster.start({ nodes: 2, args: ['--preset', 'simple'] });
+  onTestFinished(() => cluster.stop());
+  const [primary, replica] = cluster.nodes.map(({ id }) => id) as [string, string];
+  expect(await without(cluster, replica)).toBe(`0 ${replica} may be taken down`);
+  expect(await without(cluster, primary)).toContain(`\`quoin cluster failover shard0 --to ${replica}\``);
+  const clients = await startClients(cluster, ['default']);
+  expect((await restart(cluster, primary)).err).toBe('');
+  await clients.check();
+  expect(await without(cluster, primary)).toBe(`0 ${primary} may be taken down`);
+  // This built-in bucket waits for a replica.
+  await fetch(`http://${cluster.node(primary).http}/v1/kv/primary/key`, { method: 'PUT', body: 'value' });
+  expect(await without(cluster, primary)).toMatch(/^1 .*: bucket primary would be read-only$/);
+});
 
 const OTHERS = [
   { preset: 'chord', nodes: 4 },
@@ -98,7 +95,7 @@ const OTHERS = [
   { preset: 'mencius', nodes: 3 },
 ];
 
-for (const { preset, nodes } of IS_CAMPAIGN ? OTHERS : [])
+for (const { preset, nodes } of OTHERS)
   test(`a cluster of the preset ${preset} is restarted, and no call fails`, async () => {
     const cluster = await QuoinCluster.start({ nodes, args: ['--preset', preset] });
     onTestFinished(() => cluster.stop());

@@ -1,21 +1,30 @@
 /** Commands that wait, on a real cluster: each scene plays on Redis and on Quoin, and both must give the same bytes. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { leaderOfKey, QuoinCluster, waitFor } from '../support/local-cluster.js';
+import { afterAll, expect, test } from 'vitest';
+import { type QuoinCluster, waitFor } from '../support/local-cluster.js';
 import { type RedisServer, startRedisServer } from '../support/redis-server.js';
 import { type Decoded, encodeCommand, RespError, RespSocket, textOf } from '../support/resp-socket.js';
+import { beforeAllWithCluster, createBucket } from '../support/shared-cluster.js';
 
 const PATIENCE_MS = 30_000;
 
 let cluster: QuoinCluster;
 let redis: RedisServer;
+let bucket: { readonly id: number; readonly slot: number };
 
-beforeAll(async () => {
-  [cluster, redis] = await Promise.all([QuoinCluster.start(), startRedisServer()]);
+beforeAllWithCluster(async (shared) => {
+  cluster = shared;
+  [bucket, redis] = await Promise.all([createBucket(cluster, 'waiting'), startRedisServer()]);
 });
 
-afterAll(async () => {
-  await Promise.all([cluster?.stop(), redis?.stop()]);
-});
+afterAll(() => redis?.stop());
+
+/** Connects to Redis, or to this file's bucket on a node. */
+async function connect(address: string): Promise<RespSocket> {
+  const socket = await RespSocket.connect(address);
+  if (cluster.nodes.some(({ resp }) => resp === address))
+    expect(await socket.command('SELECT', String(bucket.id))).toBe('OK');
+  return socket;
+}
 
 const wordsOf = (line: string): string[] => line.split(' ');
 
@@ -32,7 +41,7 @@ class Client {
   }
 
   static async at(address: string): Promise<Client> {
-    const socket = await RespSocket.connect(address);
+    const socket = await connect(address);
     const id = JSON.stringify(await socket.command('CLIENT', 'ID'));
     return new Client(socket, await RespSocket.connect(address), id);
   }
@@ -66,7 +75,7 @@ class Stage {
     scene: (stage: Stage) => Promise<void>,
   ): Promise<unknown[]> {
     const stage = new Stage(addresses);
-    stage.#main = await RespSocket.connect(addresses[0]!);
+    stage.#main = await connect(addresses[0]!);
     try {
       await stage.#main.command('FLUSHDB');
       await scene(stage);
@@ -264,11 +273,10 @@ test('a script does not wait', async () => {
 });
 
 test('no element is lost or given twice when the leader is killed', async () => {
-  const leader = await leaderOfKey(cluster, 'jobs');
+  const leader = await waitFor('a leader', PATIENCE_MS, () => cluster.leaderOfSlot(bucket.slot));
   const addresses = cluster.nodes.filter((node) => node !== leader).map(({ resp }) => resp);
-  const connect = (number: number): Promise<RespSocket> => RespSocket.connect(addresses[number % 2]!);
   const [producer, ...consumers] = await Promise.all(
-    Array.from({ length: 9 }, (_, number) => connect(number)),
+    Array.from({ length: 9 }, (_, number) => connect(addresses[number % 2]!)),
   );
   const taken: Decoded[] = [];
   const consuming = consumers.map(async (consumer) => {

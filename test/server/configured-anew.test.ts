@@ -3,7 +3,6 @@ import { expect, test } from 'vitest';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import { votersOf } from '../../src/cluster/map.js';
 import type { Node } from '../../src/server/node.js';
-import { campaignTest } from '../support/campaign-test.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
 
 const KEYS = 40;
@@ -117,7 +116,7 @@ test('a greater weight brings more slots', async () => {
   await expectAll(world, nodes[2]!);
 });
 
-campaignTest('another placement gives slots its own way once all nodes are configured alike', async () => {
+test('another placement gives slots its own way once all nodes are configured alike', async () => {
   const world = new NodeWorld('placement', 3);
   const nodes = await world.startAll(BOTH);
   await write(world, nodes[0]!);
@@ -130,7 +129,7 @@ campaignTest('another placement gives slots its own way once all nodes are confi
   await expectAll(world, nodes[2]!);
 });
 
-campaignTest('a node that shall not store any more gives its data away, and takes it again', async () => {
+test('a node that shall not store any more gives its data away, and takes it again', async () => {
   const world = new NodeWorld('roles', 4);
   const nodes = await world.startAll(BOTH);
   await write(world, nodes[0]!);
@@ -143,30 +142,27 @@ campaignTest('a node that shall not store any more gives its data away, and take
   await expectAll(world, nodes[3]!);
 });
 
-campaignTest(
-  'a spare that is none any more stores data; one that has replaced a node is not emptied',
-  async () => {
-    const world = new NodeWorld('spares', 5);
-    const join = world.machines.slice(0, 3).map(({ address }) => address);
-    const nodes = await Promise.all(
-      [0, 1, 2, 3, 4].map((number) => world.start(number, { ...BOTH, join, spare: number > 2 })),
-    );
-    await world.until('they serve', () => nodes.every((node) => node.ready()));
-    await write(world, nodes[0]!);
-    await world.settled(nodes[0]!.replaceNode('n3', 'n4'));
-    await world.until('n3 has left', () => world.failures.has(2), 300_000);
-    world.crash(2);
-    const left = [nodes[0]!, nodes[1]!, nodes[3]!, nodes[4]!];
-    await settled(world, left, (node) => slotsOf(node, 'n4') > 5000 && slotsOf(node, 'n5') === 0);
-    for (const number of [3, 4]) {
-      world.crash(number);
-      nodes[number] = await world.start(number, { ...BOTH, join, spare: number === 3 });
-    }
-    const present = [nodes[0]!, nodes[1]!, nodes[3]!, nodes[4]!];
-    await settled(world, present, (node) => slotsOf(node, 'n4') > 4000 && slotsOf(node, 'n5') > 4000);
-    await expectAll(world, nodes[4]!);
-  },
-);
+test('a spare that is none any more stores data; one that has replaced a node is not emptied', async () => {
+  const world = new NodeWorld('spares', 5);
+  const join = world.machines.slice(0, 3).map(({ address }) => address);
+  const nodes = await Promise.all(
+    [0, 1, 2, 3, 4].map((number) => world.start(number, { ...BOTH, join, spare: number > 2 })),
+  );
+  await world.until('they serve', () => nodes.every((node) => node.ready()));
+  await write(world, nodes[0]!);
+  await world.settled(nodes[0]!.replaceNode('n3', 'n4'));
+  await world.until('n3 has left', () => world.failures.has(2), 300_000);
+  world.crash(2);
+  const left = [nodes[0]!, nodes[1]!, nodes[3]!, nodes[4]!];
+  await settled(world, left, (node) => slotsOf(node, 'n4') > 5000 && slotsOf(node, 'n5') === 0);
+  for (const number of [3, 4]) {
+    world.crash(number);
+    nodes[number] = await world.start(number, { ...BOTH, join, spare: number === 3 });
+  }
+  const present = [nodes[0]!, nodes[1]!, nodes[3]!, nodes[4]!];
+  await settled(world, present, (node) => slotsOf(node, 'n4') > 4000 && slotsOf(node, 'n5') > 4000);
+  await expectAll(world, nodes[4]!);
+});
 
 test('a ring follows weights, positions and replicas too', async () => {
   const world = new NodeWorld('ring', 4);

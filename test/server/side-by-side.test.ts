@@ -3,7 +3,6 @@ import { SeededRandom } from '../../sim/random.js';
 import { slotOf } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/server/node.js';
-import { campaignTest } from '../support/campaign-test.js';
 import { bytes } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
 
@@ -114,7 +113,7 @@ describe('several log protocols on each node', () => {
     await load.end(nodes);
   });
 
-  campaignTest('begin their logs where those of the others are by then', async () => {
+  test('begin their logs where those of the others are by then', async () => {
     const world = new NodeWorld('later side by side', 4);
     const join = world.machines.slice(0, 3).map(({ address }) => address);
     const options = { join };

@@ -9,7 +9,6 @@ import { SlotIntake } from '../../src/replication/log/slot-moves/slot-intake.js'
 import type { Node } from '../../src/server/node.js';
 import { isSlotEntry } from '../../src/store/slots/slot-entries.js';
 import { MapReplica } from '../../src/topology/managed/map-replica.js';
-import { variants } from '../support/effort.js';
 import { bytes } from '../support/test-machine.js';
 import { NodeWorld } from './support-nodes.js';
 
@@ -235,14 +234,11 @@ describe('a node that dies while slots move', () => {
     }
   }
 
-  test.each(variants(['who acts', 'the other leader'] as const))(
-    'holds up nothing at any step: %s',
-    async (victim) => {
-      let steps = 0;
-      while (await dieAt(steps, victim)) steps++;
-      expect(steps).toBeGreaterThan(4);
-    },
-  );
+  test.each(['who acts', 'the other leader'] as const)('holds up nothing at any step: %s', async (victim) => {
+    let steps = 0;
+    while (await dieAt(steps, victim)) steps++;
+    expect(steps).toBeGreaterThan(4);
+  });
 });
 
 describe('all members of the receiving group that restart while slots move', () => {

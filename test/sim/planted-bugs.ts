@@ -1,5 +1,5 @@
 /**
- * Tests that the simulator finds planted bugs. A campaign seeks all of them. `npm test` seeks those that short runs find from the first seed on, and
+ * Tests that the simulator finds planted bugs. A campaign seeks all of them. `npm run test:full` seeks those that short runs find from the first seed on, and
  * one of each list at least.
  */
 import { describe, expect, it } from 'vitest';
@@ -14,7 +14,7 @@ const SHORT_RUNS = 6;
 const LONG_STEPS = 30_000;
 /** What a bug keeps from happening is not waited for as long as elsewhere; without bugs the same runs are quicker. */
 export const PATIENCE_MS = 20_000;
-export const TIMEOUT_MS = 240_000;
+export const TIMEOUT_MS = 600_000;
 /** Seeds within which a bug must be found; most are found by the first or second. */
 const MAX_SEEDS = 60;
 

@@ -1,4 +1,4 @@
-/** Runs aimed at planted bugs hold without them. A campaign alone does this: `seeds.test.ts` has such runs for `npm test`. */
+/** Runs aimed at planted bugs hold without them. */
 import { describe, expect, it } from 'vitest';
 import { MUTATIONS } from '../../sim/mutations.js';
 import { runSimulation } from '../../sim/run.js';

@@ -1,15 +1,14 @@
-/**
- * How much tests do that search for failures, in seeds, steps or runs: little in `npm test`. `npm run campaign` sets
- * `QUOIN_EFFORT`, by which the same tests multiply their work.
- */
-export function effort(usual: number): number {
-  return usual * Number(process.env.QUOIN_EFFORT ?? 1);
-}
+/** Sizes of searches for failures. `npm run campaign` sets `QUOIN_EFFORT`; `npm test` and `npm run test:full` do not. */
 
-/** Does a campaign run? Then searches look everywhere, not only where they find something at once. */
+/** Whether a campaign runs. Searches then try every variant, not only those that find something at once. */
 export const IS_CAMPAIGN = process.env.QUOIN_EFFORT !== undefined;
 
-/** Variants of one test, such as seeds or replications: `npm test` runs the first few, a campaign all. */
-export function variants<Variant>(all: readonly Variant[], usual = 1): readonly Variant[] {
-  return IS_CAMPAIGN ? all : all.slice(0, usual);
+/** Returns the number of seeds, steps or runs: `full` times `QUOIN_EFFORT` in a campaign, and `short` otherwise. */
+export function effort(full: number, short = full): number {
+  return IS_CAMPAIGN ? full * Number(process.env.QUOIN_EFFORT) : short;
+}
+
+/** Returns the variants of a search, such as its seeds: all in a campaign, and the first `short` otherwise. */
+export function variants<Variant>(all: readonly Variant[], short = 1): readonly Variant[] {
+  return IS_CAMPAIGN ? all : all.slice(0, short);
 }

@@ -4,7 +4,6 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { slotOf, tokenOf } from '../../../src/base/slots.js';
 import { decodeMutations } from '../../../src/protocol/quorum/codec.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
-import { variants } from '../../support/effort.js';
 import { seededRandom } from '../../support/seeded-random.js';
 import { ModelContents } from './model-contents.js';
 import { BUCKET, keyInSlot, RepairPair, versionAt, WALL_START_MS } from './repair-pair.js';
@@ -145,7 +144,7 @@ describe('a comparison of two replicas', () => {
     { share: 0.05, what: 'missing' },
     { share: 0.05, what: 'deleted' },
   ];
-  it.each(variants(differences, 2))(
+  it.each(differences)(
     'moves at most three times the bytes that differ: $share of 100,000 keys $what',
     ({ share, what }) => {
       const pair = new RepairPair({ initial: contentsOf(100_000) });

@@ -3,6 +3,7 @@ import { simulateChord } from '../../../sim/chord.js';
 import { RingBroken, tryRing } from '../../../sim/chord-invariants.js';
 import { RING_MUTATIONS } from '../../../sim/chord-mutations.js';
 import { ChordRing } from '../../../sim/chord-ring.js';
+import { effort } from '../../support/effort.js';
 
 describe('a ring of many nodes', () => {
   const report = simulateChord('1', 256, 1000);
@@ -26,7 +27,7 @@ describe('a small ring whose nodes join, leave and die', () => {
     { successors: 2, virtualNodes: 1 },
     { successors: 3, virtualNodes: 4 },
   ])('stays one ring with $successors successors and up to $virtualNodes positions a node', (kind) => {
-    for (let seed = 0; seed < 10; seed++) tryRing({ seed: `${seed}`, changes: 60, ...kind });
+    for (let seed = 0; seed < effort(10, 3); seed++) tryRing({ seed: `${seed}`, changes: 60, ...kind });
   });
 
   test.each(RING_MUTATIONS)('is seen to break when $name', (mutation) => {

@@ -2,7 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import { quantile, type SwimReport, simulateSwim } from '../../../sim/swim.js';
 import { SWIM_TIMING } from '../../../src/protocol/swim/options.js';
-import { campaignTest } from '../../support/campaign-test.js';
 
 const NODES = 1000;
 const { periodMs, suspicionMultiplier, suspicionMaxMultiplier } = SWIM_TIMING;
@@ -36,7 +35,7 @@ describe('a thousand members', () => {
     expect(report.messagesPerNodePeriod).toBeCloseTo(2, 1);
   });
 
-  campaignTest('with a tenth of all messages lost suspect some, wrong hardly any, and none for good', () => {
+  test('with a tenth of all messages lost suspect some, wrong hardly any, and none for good', () => {
     const report = run(0.1, 8000, 1);
     expect(report.suspicionsPerNodeHour).toBeGreaterThan(0);
     expect(report.suspicionsPerNodeHour).toBeLessThan(60);
@@ -48,7 +47,7 @@ describe('a thousand members', () => {
     expect(report.messagesPerNodePeriod).toBeLessThan(5);
   });
 
-  campaignTest('send no more messages each than ten do', () => {
+  test('send no more messages each than ten do', () => {
     for (const lossRate of [0, 0.1]) {
       const few = run(lossRate, 60_000, 0, 10).messagesPerNodePeriod;
       const many = run(lossRate, 1000, 0).messagesPerNodePeriod;

@@ -1,0 +1,22 @@
+/** BullMQ with queues that reach the limits of scripts. `docs/queues.md` has these numbers. */
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { startProcess } from '../../bench/support/processes.js';
+import { installPackages, PACKAGES_FOLDER } from '../../bench/support/redis-packages.js';
+import { QuoinCluster } from '../support/local-cluster.js';
+
+const TIMEOUT_MS = 900_000;
+
+test(
+  'large queues work, or are rejected whole where they exceed the limits of a script',
+  async () => {
+    await installPackages();
+    const cluster = await QuoinCluster.start();
+    onTestFinished(() => cluster.stop());
+    const args = [join(PACKAGES_FOLDER, 'run-bullmq-large.mjs'), `redis://${cluster.nodes[0]!.resp}/0`];
+    const program = await startProcess(process.execPath, args);
+    onTestFinished(() => program.stop());
+    expect(await program.exited, program.output()).toBe(0);
+  },
+  TIMEOUT_MS,
+);
