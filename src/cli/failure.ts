@@ -15,7 +15,7 @@ function remedyOf({ code, remedy }: QuoinError): string {
 }
 
 function oneLine(text: string): string {
-  return visibleLine(text.replace(/\s*\n\s*/g, ' ').trim());
+  return visibleLine(text.replace(/\s+/g, (spaces) => (spaces.includes('\n') ? ' ' : spaces)).trim());
 }
 
 function sentence(text: string): string {

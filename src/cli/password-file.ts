@@ -21,7 +21,7 @@ export function passwordIn(bytes: Buffer, place: string): string {
     if (!(cause instanceof QuoinError)) throw cause;
     throw new QuoinError('USAGE', cause.message, { cause, remedy: `${cause.remedy} ${SET_AGAIN}` });
   }
-  const password = text.replace(/^\uFEFF/, '').replace(/[\r\n]+$/, '');
+  const password = text.replace(/^\uFEFF/, '').replace(/(?<![\r\n])[\r\n]+$/, '');
   if (password === '') throw new QuoinError('USAGE', `${place}: the password is empty`);
   if (/[\r\n]/.test(password))
     return refuse('a password is one line, and there are several', 'Remove the others.');

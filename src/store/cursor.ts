@@ -10,7 +10,7 @@ import { TOKEN_END } from '../base/slots.js';
 import { clampToSafe, parseInteger } from './arguments.js';
 import type { KeySpace } from './command.js';
 
-const CURSOR = /^\s{0}[+-]?\d+$/;
+const CURSOR = /^[+-]?\d+$/;
 
 /** The token of a cursor; undefined when it is not a number. A value above the last token means the end. */
 export function parseCursor(text: Buffer): number | undefined {
@@ -19,8 +19,10 @@ export function parseCursor(text: Buffer): number | undefined {
   if (value === undefined) {
     // Redis parses cursors more loosely than integers: it accepts leading zeros and signs, which have no useful meaning here.
     const free = text.toString('latin1');
-    if (!CURSOR.test(free) || BigInt(free) > 0xffff_ffff_ffff_ffffn) return undefined;
+    if (!CURSOR.test(free)) return undefined;
     const number = Number(free);
+    // Only a number near the limit needs `BigInt`, which is slow for long texts.
+    if (number > 2 ** 64 || (number === 2 ** 64 && BigInt(free.slice(-20)) >= 2n ** 64n)) return undefined;
     return number >= 0 ? Math.min(number * 4, TOKEN_END) : TOKEN_END;
   }
   const number = clampToSafe(value);

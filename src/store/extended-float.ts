@@ -58,8 +58,9 @@ function nearest(negative: boolean, numerator: bigint, denominator: bigint): Ext
   return { negative, significand, exponent };
 }
 
-const DECIMAL = /^([+-]?)(?:(\d+)\.?(\d*)|\.(\d+))(?:[eE]([+-]?\d+))?$/;
-const HEXADECIMAL = /^([+-]?)0[xX](?:([0-9a-fA-F]+)\.?([0-9a-fA-F]*)|\.([0-9a-fA-F]+))(?:[pP]([+-]?\d+))?$/;
+const DECIMAL = /^([+-]?)(?:(\d+)(?:\.(\d*))?|\.(\d+))(?:[eE]([+-]?\d+))?$/;
+const HEXADECIMAL =
+  /^([+-]?)0[xX](?:([0-9a-fA-F]+)(?:\.([0-9a-fA-F]*))?|\.([0-9a-fA-F]+))(?:[pP]([+-]?\d+))?$/;
 const INFINITE = /^[+-]?(?:inf|infinity)$/i;
 
 /** Parses a number in C's notation; undefined when it is invalid, or too large or too close to zero to be represented. */

@@ -108,7 +108,8 @@ export class Locks {
   /** A record of another form, which was written by hand, is an empty queue. */
   #queueOf(lock: Buffer): number[] {
     const text = this.#keyspace.get(lock)?.value.toString('latin1') ?? '';
-    return /^\d+( \d+)*$/.test(text) ? text.split(' ').map(Number) : [];
+    // A repeated group would overflow the stack of the regular expression on a long value.
+    return /^$|[^\d ]|^ | $| {2}/.test(text) ? [] : text.split(' ').map(Number);
   }
 
   #write(lock: Buffer, queue: readonly number[]): void {

@@ -5,6 +5,7 @@
 import { applyRule, joinSelectors } from '../../access/rules.js';
 import { allUsers, isUserName, newUser, type UserDescription } from '../../access/user.js';
 import { QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import type { NodeServer } from '../../server/types.js';
 import { digestOf, isDigest, isPassword, isStoredPassword, storePassword } from './passwords.js';
 
@@ -57,8 +58,17 @@ async function applyAnyRule(user: UserDescription, rule: string): Promise<UserDe
   return applyRule(user, rule);
 }
 
+/** Rules may override each other, so they can be longer than the user that results. */
+const MAX_RULES_LENGTH = 4 * LIMITS.maxUserBytes;
+
 /** Rejects with WRONG_ARGUMENTS, in Redis's words, when a rule is wrong. */
 async function applyRules(user: UserDescription, words: readonly string[]): Promise<UserDescription> {
+  // Each rule copies the lists of the user, so rules that are far too long are rejected before they are applied.
+  if (words.reduce((length, word) => length + word.length + 1, 0) > MAX_RULES_LENGTH)
+    throw new QuoinError(
+      'REQUEST_TOO_LARGE',
+      `the rules and passwords of one user take at most ${LIMITS.maxUserBytes} bytes`,
+    );
   const rules = joinSelectors(words);
   if (typeof rules === 'string') throw new QuoinError('WRONG_ARGUMENTS', rules);
   let changed = user;

@@ -74,7 +74,7 @@ export function checkTarget(target: string): void {
 
 /** Query parameters; values are bytes. */
 export class Query {
-  readonly #values = new Map<string, readonly Buffer[]>();
+  readonly #values = new Map<string, Buffer[]>();
 
   /**
    * Throws WRONG_ARGUMENTS on parameters that are broken or unknown, and on those given twice that are no lists. `parameters`: as in
@@ -101,7 +101,8 @@ export class Query {
       const before = this.#values.get(name) ?? [];
       if (before.length > 0 && schema.type !== 'array')
         throw new QuoinError('WRONG_ARGUMENTS', `query parameter '${name}' is given twice`);
-      this.#values.set(name, [...before, value]);
+      before.push(value);
+      this.#values.set(name, before);
     }
   }
 

@@ -125,15 +125,17 @@ export function noteChange(
 ): void {
   if (audit === undefined || !rightFor(entry, args).isAudited) return;
   const typed = args.map((word) => word.toString('utf8'));
-  const secrets = typed.filter(
-    (text, index) => SECRET.test(text) || (text !== '' && SECRET_SETTING.test(typed[index - 1] ?? '')),
+  const secrets = new Set(
+    typed.filter(
+      (text, index) => SECRET.test(text) || (text !== '' && SECRET_SETTING.test(typed[index - 1] ?? '')),
+    ),
   );
   const words = typed.map((text, index) => {
     if (index === 0 && entry.hasSubcommands) return text.toUpperCase();
-    return secrets.includes(text) ? '***' : text;
+    return secrets.has(text) ? '***' : text;
   });
   // An error text may repeat the secret.
-  const outcome = secrets.reduce(
+  const outcome = [...secrets].reduce(
     (text, secret) => text.replaceAll(secret, '***'),
     reply instanceof ErrorReply ? reply.text : 'ok',
   );

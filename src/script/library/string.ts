@@ -1,9 +1,10 @@
 /** The `string` library. Strings have it as methods: `text:upper()`. */
+
+import { findText } from '../../base/find-text.js';
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import { first, isTruthy, type LuaResult, type LuaValue, NOTHING, typeName } from '../values.js';
 import { checkString, fill, integerOf, textOf, wrongType } from './arguments.js';
-import { findText } from './find-text.js';
 import { format } from './format.js';
 import { Matcher } from './patterns.js';
 import { ByteReplacer } from './string-builder.js';
@@ -26,7 +27,7 @@ function search(machine: Machine, args: readonly LuaValue[], wantsPositions: boo
     Math.max(0, fromStart(integerOf(machine, args, 3, 1), text.length) - 1),
   );
   if (wantsPositions && (isTruthy(args[3]) || !SPECIAL.test(pattern))) {
-    const found = findText(machine, text, pattern, start);
+    const found = findText(text, pattern, start, machine);
     machine.spendBytes((found === -1 ? text.length : found) - start + pattern.length);
     return found === -1 ? undefined : [found + 1, found + pattern.length];
   }

@@ -27,7 +27,7 @@ const SIZE_UNITS: Readonly<Record<string, number>> = {
 };
 
 function parse(text: string, units: Readonly<Record<string, number>>): number | undefined {
-  const match = /^\s*(\d{1,15}(?:\.\d{1,6})?)\s*([a-z]*)\s*$/i.exec(text);
+  const match = /^(\d{1,15}(?:\.\d{1,6})?)\s*([a-z]*)$/i.exec(text.trim());
   if (match === null) return undefined;
   const unit = match[2]!.toLowerCase();
   if (!Object.hasOwn(units, unit)) return undefined;

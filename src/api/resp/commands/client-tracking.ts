@@ -65,6 +65,17 @@ function modeOf({ words, prefixes }: Options, present: TrackingMode | undefined)
   return { isBroadcast, keeps, knowsOwnWrites: words.has('noloop') };
 }
 
+/** Returns the prefixes that contain another one or are contained in one. In sorted order such prefixes follow the shortest of them. */
+function findOverlapping(prefixes: readonly string[]): ReadonlySet<string> {
+  const overlapping = new Set<string>();
+  let shortest: string | undefined;
+  for (const prefix of [...prefixes].sort()) {
+    if (shortest !== undefined && prefix.startsWith(shortest)) overlapping.add(shortest).add(prefix);
+    else shortest = prefix;
+  }
+  return overlapping;
+}
+
 /** The error for prefixes of which one contains another. */
 function overlapOf(prefixes: readonly Buffer[], present: ReadonlySet<string>): ErrorReply | undefined {
   const names = prefixes.map((prefix) => prefix.toString('latin1'));
@@ -75,7 +86,9 @@ function overlapOf(prefixes: readonly Buffer[], present: ReadonlySet<string>): E
       `Prefix '${quoted}' overlaps with ${what} prefix '${otherQuoted}'. Prefixes for a single client must not overlap.`,
     );
   };
+  const overlapping = findOverlapping([...present, ...names]);
   for (const [index, name] of names.entries()) {
+    if (!overlapping.has(name)) continue;
     for (const known of present) if (overlaps(name, known)) return refusal(name, 'an existing', known);
     for (const later of names.slice(index + 1))
       if (overlaps(name, later)) return refusal(name, 'another provided', later);
