@@ -303,8 +303,8 @@ export interface CompiledChunk {
 
 /** Throws `LuaSyntaxError`. */
 export function compile(source: string, machine: Machine, options: CompilerOptions): CompiledChunk {
-  const { name } = options;
-  const { tree, parenthesesBefore } = parse(source, name);
+  const { name, level } = options;
+  const { tree, parenthesesBefore } = parse(source, name, level);
   const compiler = new Compiler(options, parenthesesBefore);
   const code = `'use strict';return ${compiler.main(tree)}`;
   const instantiate = compileFunction(code, ['m', 'F', 'A', 'T', 'L', 'N']) as Instantiate;

@@ -8,7 +8,7 @@ import { isStackOverflow, type RunOptions } from './call-stack.js';
 import { type CompiledChunk, compile } from './compile.js';
 import { addBase } from './library/base.js';
 import { addBit } from './library/bit.js';
-import { addJson, DEFAULT_JSON } from './library/json.js';
+import { createJson, DEFAULT_JSON } from './library/json.js';
 import { addMath, RandomNumbers } from './library/math.js';
 import { addMessagePack } from './library/message-pack.js';
 import { addRedis, type Present, type ScriptHost } from './library/redis.js';
@@ -47,18 +47,22 @@ export class ScriptEngine {
   readonly #machine = new Machine();
   readonly #random = new RandomNumbers();
   readonly #json = { ...DEFAULT_JSON };
+  readonly #oldJsonLibrary: LuaTable;
+  readonly #jsonLibrary: LuaTable;
   readonly #present: Present = { host: undefined, protocol: 2 };
   readonly #compiled = new Map<string, CompiledChunk>();
 
   constructor() {
     const machine = this.#machine;
     LuaTable.meter = machine;
+    this.#oldJsonLibrary = createJson(machine, this.#json, 1).lock();
+    this.#jsonLibrary = createJson(machine, this.#json, 2).lock();
     addBase(machine);
     addString(machine);
     addTable(machine);
     addMath(machine, this.#random);
     addBit(machine);
-    addJson(machine, this.#json);
+    machine.globals.set('cjson', this.#oldJsonLibrary);
     addMessagePack(machine);
     addStruct(machine);
     addRedis(machine, this.#present);
@@ -97,7 +101,13 @@ export class ScriptEngine {
   #compile(source: Buffer, level: number): CompiledChunk {
     try {
       resetParser();
-      return compile(source.toString('latin1'), this.#machine, { name: CHUNK_NAME, firstPlace: 0, level });
+      const text = source.toString('latin1');
+      // The store reads the flags of a shebang. Its line end stays, so that line numbers do.
+      return compile(level >= 2 ? text.replace(/^#![^\n]*/, '') : text, this.#machine, {
+        name: CHUNK_NAME,
+        firstPlace: 0,
+        level,
+      });
     } catch (error) {
       if (error instanceof LuaSyntaxError) throw error;
       const problem = isStackOverflow(error) ? 'chunk has too many syntax levels' : String(error);
@@ -121,6 +131,7 @@ export class ScriptEngine {
     this.#present.host = this.#guard(call.host);
     this.#present.protocol = 2;
     try {
+      globals.set('cjson', call.level >= 2 ? this.#jsonLibrary : this.#oldJsonLibrary);
       globals.set('KEYS', tableOf(call.keys));
       globals.set('ARGV', tableOf(call.args));
       return convert(this.#callMain(main, call.hash), this.#present.protocol);

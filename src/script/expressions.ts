@@ -10,6 +10,7 @@ import type {
   Expression,
   FunctionDeclaration,
   Identifier,
+  LogicalExpression,
   StringCallExpression,
   TableCallExpression,
   TableConstructorExpression,
@@ -26,6 +27,8 @@ const MAX_DEPTH = 200;
 const MAX_NESTING_IN_FRAME = 5;
 /** So do those of a call with more arguments, if it is itself an operand. */
 const MAX_OPERANDS_IN_FRAME = 6;
+/** From level 2 on a chain of this many operators is compiled in a loop. As in Lua, its length has no limit then. */
+const LONG_CHAIN = 16;
 /** Matches code whose value cannot change and that needs no evaluation. */
 const CONSTANT = /^(?:["\d]|(?:undefined|true|false|v)$)/;
 
@@ -78,6 +81,19 @@ function isPrimitive({ type }: Expression): boolean {
     type === 'BooleanLiteral' ||
     type === 'NilLiteral'
   );
+}
+
+type Operation = BinaryExpression | LogicalExpression;
+
+/** Returns the operations down the left side of `a + b + c ...`, the innermost last, up to `most` of them. */
+function collectChain(node: Expression, most: number): Operation[] {
+  const chain: Operation[] = [];
+  let left = node;
+  while (chain.length < most && (left.type === 'BinaryExpression' || left.type === 'LogicalExpression')) {
+    chain.push(left);
+    left = left.left;
+  }
+  return chain;
 }
 
 function isLongString(node: Expression): boolean {
@@ -201,8 +217,32 @@ export abstract class ExpressionCompiler {
     return this.#nested(node, () => this.#value(node));
   }
 
+  #isLongChain(node: Expression): boolean {
+    return this.level >= 2 && collectChain(node, LONG_CHAIN).length === LONG_CHAIN;
+  }
+
+  #chain(node: Expression): string {
+    const chain = collectChain(node, Number.POSITIVE_INFINITY).reverse();
+    const { scope } = this;
+    const result = scope.scratch();
+    const { scratchInUse } = scope;
+    const codes = [this.value(chain[0]!.left)];
+    let mostInUse = scope.scratchInUse;
+    for (const link of chain) {
+      scope.scratchInUse = scratchInUse;
+      if (link.type === 'BinaryExpression') codes.push(this.#binary(link, result));
+      else
+        codes.push(`${link.operator === 'and' ? '!' : ''}T(${result})?${result}:${this.value(link.right)}`);
+      mostInUse = Math.max(mostInUse, scope.scratchInUse);
+    }
+    // The links share their scratch variables, but operands around the chain must not get them.
+    scope.scratchInUse = mostInUse;
+    return `(${codes.map((code) => `${result}=${code}`).join(',')})`;
+  }
+
   #value(node: Expression): string {
     const { scope } = this;
+    if (this.#isLongChain(node)) return this.#chain(node);
     switch (node.type) {
       case 'NilLiteral':
         return 'undefined';
@@ -224,7 +264,7 @@ export abstract class ExpressionCompiler {
       case 'UnaryExpression':
         return this.#unary(node);
       case 'BinaryExpression':
-        return this.#binary(node);
+        return this.#binary(node, this.value(node.left));
       case 'LogicalExpression': {
         const left = this.#temporary();
         const test = `${left}=${this.value(node.left)},T(${left})`;
@@ -285,7 +325,7 @@ export abstract class ExpressionCompiler {
   /** Code for a condition: a boolean of JavaScript. */
   protected condition(node: Expression): string {
     return this.#nested(node, () => {
-      if (node.type === 'LogicalExpression') {
+      if (node.type === 'LogicalExpression' && !this.#isLongChain(node)) {
         const operator = node.operator === 'and' ? '&&' : '||';
         return `(${this.condition(node.left)}${operator}${this.condition(node.right)})`;
       }
@@ -305,11 +345,10 @@ export abstract class ExpressionCompiler {
     return this.#invoke(`m.${method}`, this.value(argument), this.place(node, argument));
   }
 
-  #binary(node: BinaryExpression): string {
+  #binary(node: BinaryExpression, left: string): string {
     const { operator } = node;
     // Strings are joined when they are read: that leaves more to clean up than a number does.
     this.scope.price += operator === '..' ? 10 : 1;
-    const left = this.value(node.left);
     const right = this.value(node.right);
     if (operator === '==' || operator === '~=') {
       const negation = operator === '==' ? '' : '!';
@@ -336,13 +375,18 @@ export abstract class ExpressionCompiler {
     const isMixed = hasKeys && fields.some(({ type }) => type === 'TableValue');
     // A chain of calls would be as deep as the table is long, for V8's compiler too.
     const table = hasKeys ? this.scope.scratch() : '';
+    const evaluateNow = (code: string): string => {
+      const name = this.level >= 2 ? this.scope.scratch() : this.#temporary();
+      steps.push(`${name}=${code}`);
+      return name;
+    };
     for (const field of open === undefined ? fields : fields.slice(0, -1)) {
-      let value = this.value(field.value);
-      if (isMixed) {
-        const name = this.#temporary();
-        steps.push(`${name}=${value}`);
-        value = name;
-      }
+      // Level 1 evaluates the keys of a mixed table after all its values.
+      const earlyKey =
+        isMixed && this.level >= 2 && field.type === 'TableKey'
+          ? evaluateNow(this.value(field.key))
+          : undefined;
+      const value = isMixed ? evaluateNow(this.value(field.value)) : this.value(field.value);
       if (field.type === 'TableValue') {
         listed.push(value);
         continue;
@@ -351,7 +395,7 @@ export abstract class ExpressionCompiler {
         field.type === 'TableKeyString'
           ? this.#invoke(`${table}.with`, text(field.key.name), value)
           : this.#operation(
-              [this.value(field.key), value],
+              [earlyKey ?? this.value(field.key), value],
               (codes) => `${table}.withKey(m,${codes.join(',')})`,
             ),
       );

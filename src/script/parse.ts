@@ -45,10 +45,10 @@ export function resetParser(): void {
 }
 
 /** `name` is the name of the script in errors. */
-export function parse(source: string, name: string): Parsed {
+export function parse(source: string, name: string, level: number): Parsed {
   try {
     isParserClean = false;
-    const parenthesesBefore = checkDepth(source, name);
+    const parenthesesBefore = checkDepth(source, name, level);
     const tree = parseLua(source, OPTIONS);
     isParserClean = true;
     return { tree, parenthesesBefore };
@@ -67,7 +67,7 @@ function inWordsOfRedis(message: string): string {
     .replace(/ \(starting at line \d+\)/, '');
 }
 
-function checkDepth(source: string, name: string): ReadonlyMap<number, number> {
+function checkDepth(source: string, name: string, level: number): ReadonlyMap<number, number> {
   const lexer = parseLua({ ...OPTIONS, wait: true });
   lexer.write(source);
   const parenthesesBefore = new Map<number, number>();
@@ -76,6 +76,7 @@ function checkDepth(source: string, name: string): ReadonlyMap<number, number> {
   /** Operators that have piled up, at each depth. */
   const piles: number[] = [0];
   let piled = 0;
+  let isAfterOperand = false;
   for (let token = lexer.lex(); token.type !== END; token = lexer.lex()) {
     if (parentheses > 0) parenthesesBefore.set(token.range[0], parentheses);
     // Keywords and punctuation; strings and names have other types.
@@ -88,13 +89,14 @@ function checkDepth(source: string, name: string): ReadonlyMap<number, number> {
     if (OPENING.test(word) || word === 'else') {
       depth++;
       piles[depth] = 0;
-    } else if (PILING.test(word)) {
+    } else if (PILING.test(word) && !(level >= 2 && word === '-' && isAfterOperand)) {
       piles[depth]!++;
       piled++;
     } else if (SEPARATING.test(word)) {
       piled -= piles[depth]!;
       piles[depth] = 0;
     }
+    isAfterOperand = word === '' || word === ')' || word === ']';
     if (depth + piled > MAX_DEPTH)
       throw new LuaSyntaxError(`${name}:${token.line}: chunk has too many syntax levels`);
   }

@@ -8,6 +8,8 @@
  *                                                             16 again, varint
  *                                                             17 pairs
  *                                                             18 nested map, pairs
+ *                                                             19 format, bytes (level 2)
+ *                                                             20 big number (level 2)
  *
  * `again` repeats an earlier string: its number among the strings of `LONG_STRING_BYTES` or more, from 0.
  *
@@ -17,8 +19,10 @@
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
 import { ERRORS, type ErrorCode, invariant } from '../base/errors.js';
 import {
+  BigNumberReply,
   DoubleReply,
   ErrorReply,
+  FormattedReply,
   isArrayReply,
   MapReply,
   NestedMapReply,
@@ -53,10 +57,14 @@ const TAG = {
   again: 16,
   pairs: 17,
   nestedMap: 18,
+  /** @level 2 */
+  formatted: 19,
+  /** @level 2 */
+  bigNumber: 20,
 } as const;
 
-/** Replies nested more deeply than any command's are refused, so that no input can exhaust the stack. */
-const MAX_DEPTH = 32;
+/** Deeper replies are refused, so that no input can exhaust the stack. A script's reply has up to 101 levels, and more inside EXEC. */
+const MAX_DEPTH = 128;
 
 /** Appends a reply. `parts`: receives long strings. */
 export function writeReply(writer: ByteWriter, reply: Reply, parts?: ReplyParts): void {
@@ -94,6 +102,13 @@ export function writeReply(writer: ByteWriter, reply: Reply, parts?: ReplyParts)
   } else if (reply instanceof VerbatimReply) {
     writer.u8(TAG.verbatim);
     writer.string(reply.text);
+  } else if (reply instanceof FormattedReply) {
+    writer.u8(TAG.formatted);
+    writer.string(reply.format);
+    writer.bytes(reply.bytes);
+  } else if (reply instanceof BigNumberReply) {
+    writer.u8(TAG.bigNumber);
+    writer.string(reply.digits);
   } else if (reply instanceof NullArray) writer.u8(TAG.nullArray);
   else {
     invariant(isArrayReply(reply), 'a command of the store returns a push');
@@ -208,6 +223,10 @@ export function readReply(reader: ByteReader, depth = 0, long: Buffer[] = []): R
       return new DoubleReply(reader.f64());
     case TAG.verbatim:
       return new VerbatimReply(reader.string());
+    case TAG.formatted:
+      return new FormattedReply(reader.string(), reader.bytes());
+    case TAG.bigNumber:
+      return new BigNumberReply(reader.string());
     case TAG.nullArray:
       return NULL_ARRAY;
     case TAG.array:

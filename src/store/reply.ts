@@ -73,6 +73,24 @@ export class VerbatimReply {
   }
 }
 
+/** A verbatim string that a script returns: any bytes, with a format of three characters; a bulk string in RESP2. */
+export class FormattedReply {
+  readonly format: string;
+  readonly bytes: Buffer;
+  constructor(format: string, bytes: Buffer) {
+    this.format = format;
+    this.bytes = bytes;
+  }
+}
+
+/** An integer of any length that a script returns, as text; a bulk string in RESP2. */
+export class BigNumberReply {
+  readonly digits: string;
+  constructor(digits: string) {
+    this.digits = digits;
+  }
+}
+
 /** Messages of channels, and replies to SUBSCRIBE and the like, which may be several: pushes in RESP3, arrays in RESP2. */
 export class PushReply {
   readonly messages: readonly (readonly Reply[])[];
@@ -101,6 +119,8 @@ export type Reply =
   | SetReply
   | DoubleReply
   | VerbatimReply
+  | FormattedReply
+  | BigNumberReply
   | PushReply
   | NullArray
   | readonly Reply[];

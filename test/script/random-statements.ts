@@ -47,6 +47,8 @@ class Generator {
     const inner = () => this.#number(depth - 1);
     const leaf = () => this.#number(0);
     const operator = this.#one(['+', '-', '*']);
+    if (this.#pick(30) === 0)
+      return `(${[inner(), ...this.#several(30, () => `see(${leaf()})`)].join(this.#one([' + ', ' - ', ' and ', ' or ']))})`;
     if (this.#pick(2) === 0) return this.#otherNumber(depth, operator);
     return this.#pick(2) === 0
       ? `(${inner()}${operator} see(${leaf()}))`
@@ -93,7 +95,7 @@ class Generator {
       case 6:
         return `({k=${half()},[${this.#one(['"k2"', 'see(9)'])}]=${inner()}}).k`;
       case 7:
-        return `({${half()},k=${half()},see(8),${half()}})[${this.#one(['1', '3', '"k"'])}]`;
+        return `({${half()},k=${half()},[see("j")]=see(7),see(8),${half()}})[${this.#one(['1', '3', '"k"'])}]`;
       case 8:
         return `(function(...) ${this.#functionBody(depth >> 1)} end)(${this.#list(depth >> 2)})`;
       case 9:

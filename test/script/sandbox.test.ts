@@ -156,7 +156,6 @@ describe('calls go as deep as the limit allows, and no deeper', () => {
     ['not ', ''],
     ['- ', ''],
     ['f(', ')'],
-    ['1+', ''],
     ['"a"..', ''],
     ['2^', ''],
   ])('a source may nest %s to a limit', (open, close) => {

@@ -3,8 +3,10 @@ import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import type { TimeLimit } from '../../src/script/meter.js';
 import { commandByName } from '../../src/store/registry.js';
 import {
+  BigNumberReply,
   DoubleReply,
   ErrorReply,
+  FormattedReply,
   MapReply,
   type Reply,
   SetReply,
@@ -73,6 +75,8 @@ export function shown(reply: Reply): string {
   if (reply instanceof SimpleString) return `+${reply.text}`;
   if (reply instanceof ErrorReply) return `-${reply.text}`;
   if (reply instanceof DoubleReply) return JSON.stringify(String(reply.value));
+  if (reply instanceof BigNumberReply) return JSON.stringify(reply.digits);
+  if (reply instanceof FormattedReply) return shown(reply.bytes);
   if (reply instanceof MapReply) return shown(reply.entries.flat());
   if (reply instanceof SetReply) return shown(reply.members);
   if (Array.isArray(reply)) return `[${reply.map((member: Reply) => shown(member)).join(', ')}]`;

@@ -9,8 +9,10 @@
  */
 import type { Socket } from 'node:net';
 import {
+  BigNumberReply,
   DoubleReply,
   ErrorReply,
+  FormattedReply,
   isArrayReply,
   MapReply,
   NestedMapReply,
@@ -51,6 +53,7 @@ const TYPE = {
   double: 0x2c,
   boolean: 0x23,
   verbatim: 0x3d,
+  bigNumber: 0x28,
   null: 0x5f,
   push: 0x3e,
 } as const;
@@ -207,6 +210,12 @@ export class ReplyWriter {
     } else if (reply instanceof VerbatimReply) {
       if (protocol === 3) this.#bulk(Buffer.from(`txt:${reply.text}`, 'utf8'), TYPE.verbatim);
       else this.#bulk(Buffer.from(reply.text, 'utf8'), TYPE.bulk);
+    } else if (reply instanceof FormattedReply) {
+      if (protocol === 2) this.#bulk(reply.bytes, TYPE.bulk);
+      else this.#bulk(Buffer.concat([Buffer.from(`${reply.format}:`, 'latin1'), reply.bytes]), TYPE.verbatim);
+    } else if (reply instanceof BigNumberReply) {
+      if (protocol === 3) this.#text(TYPE.bigNumber, reply.digits);
+      else this.#bulk(Buffer.from(reply.digits, 'utf8'), TYPE.bulk);
     } else if (reply instanceof PushReply) {
       for (const message of reply.messages) {
         this.#line(protocol === 3 ? TYPE.push : TYPE.array, message.length);

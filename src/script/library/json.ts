@@ -8,6 +8,7 @@ import { JsonEncoder, type JsonSettings } from './json-encode.js';
 
 /** Deeper tables would take too much of the stack. */
 const MAX_DEPTH = 1000;
+const STEPS_OF_LIBRARY = 300;
 
 export const DEFAULT_JSON: Readonly<JsonSettings> = {
   sparseAsObject: false,
@@ -19,7 +20,7 @@ export const DEFAULT_JSON: Readonly<JsonSettings> = {
   invalidNumbers: 'refused',
 };
 
-export function addJson(machine: Machine, settings: JsonSettings): void {
+export function createJson(machine: Machine, settings: JsonSettings, level: number): LuaTable {
   const oneArgument = (count: number): void => {
     if (count !== 1) throw machine.argumentError(1, 'expected 1 argument');
   };
@@ -61,6 +62,10 @@ export function addJson(machine: Machine, settings: JsonSettings): void {
       return [settings.sparseAsObject, settings.sparseRatio, settings.sparseSafe];
     },
   });
-  library.with('null', NULL_POINTER).with('_NAME', 'cjson').with('_VERSION', '2.1.0');
-  machine.globals.set('cjson', library.lock());
+  if (level >= 2)
+    library.set('new', () => {
+      machine.spend(STEPS_OF_LIBRARY);
+      return createJson(machine, { ...DEFAULT_JSON }, level);
+    });
+  return library.with('null', NULL_POINTER).with('_NAME', 'cjson').with('_VERSION', '2.1.0');
 }

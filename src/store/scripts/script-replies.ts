@@ -5,9 +5,12 @@ import type { Meter } from '../../script/meter.js';
 import { LuaTable } from '../../script/table.js';
 import type { LuaValue } from '../../script/values.js';
 import { NULL_POINTER } from '../../script/values.js';
+import { scoreText } from '../collections/scores.js';
 import {
+  BigNumberReply,
   DoubleReply,
   ErrorReply,
+  FormattedReply,
   isArrayReply,
   MapReply,
   NestedMapReply,
@@ -33,7 +36,7 @@ function field(name: string, value: LuaValue): LuaTable {
 }
 
 /** `protocol`: the one that the script has chosen. */
-export function luaValueOf(reply: Reply, protocol: 2 | 3, spend: Spend): LuaValue {
+export function luaValueOf(reply: Reply, protocol: 2 | 3, level: number, spend: Spend): LuaValue {
   const isNew = protocol === 3;
   if (Buffer.isBuffer(reply)) {
     spend(reply.length + 32);
@@ -45,8 +48,12 @@ export function luaValueOf(reply: Reply, protocol: 2 | 3, spend: Spend): LuaValu
   if (typeof reply === 'boolean') return isNew ? reply : Number(reply);
   if (reply instanceof SimpleString) return field('ok', reply.text);
   if (reply instanceof ErrorReply) return field('err', reply.text);
-  const convert = (member: Reply): LuaValue => luaValueOf(member, protocol, spend);
-  if (reply instanceof DoubleReply) return isNew ? field('double', reply.value) : String(reply.value);
+  const convert = (member: Reply): LuaValue => luaValueOf(member, protocol, level, spend);
+  if (reply instanceof DoubleReply) {
+    if (isNew) return field('double', reply.value);
+    // Level 1 has JavaScript's `Infinity` instead of `inf`.
+    return level >= 2 ? scoreText(reply.value) : String(reply.value);
+  }
   if (reply instanceof VerbatimReply) {
     const text = Buffer.from(reply.text).toString('latin1');
     return isNew ? field('verbatim_string', field('format', 'txt').with('string', text)) : text;
@@ -94,6 +101,17 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
     meter.work(text.length >> 2, text.length);
     return line(text);
   };
+  const toTypedString = (table: LuaTable): Reply | undefined => {
+    const digits = table.get('big_number');
+    if (typeof digits === 'string') return new BigNumberReply(toLine(digits));
+    const verbatim = table.get('verbatim_string');
+    if (!(verbatim instanceof LuaTable)) return undefined;
+    const [format, text] = [verbatim.get('format'), verbatim.get('string')];
+    if (typeof format !== 'string' || typeof text !== 'string') return undefined;
+    meter.spendBytes(text.length + format.length);
+    grow(text.length);
+    return new FormattedReply(format.slice(0, 3).padEnd(3), Buffer.from(text, 'latin1'));
+  };
   const convert = (value: LuaValue, depth: number): Reply => {
     grow(BYTES_PER_MEMBER);
     meter.work(4);
@@ -107,7 +125,10 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
     if (!(value instanceof LuaTable)) return null;
     if (depth > MAX_DEPTH) return TOO_DEEP;
     meter.spendBytes(64);
-    const special = specialReply(value, (member) => convert(member, depth + 1), toLine);
+    const special =
+      toScalar(value, toLine) ??
+      (meter.clusterLevel >= 2 ? toTypedString(value) : undefined) ??
+      toMapOrSet(value, (member) => convert(member, depth + 1));
     if (special !== undefined) return special;
     const members: Reply[] = [];
     for (let i = 1; ; i++) {
@@ -120,17 +141,16 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
 }
 
 /** A table with one of these fields stands for something else than a list. */
-function specialReply(
-  table: LuaTable,
-  convert: (member: LuaValue) => Reply,
-  toLine: (text: string) => string,
-): Reply | undefined {
+function toScalar(table: LuaTable, toLine: (text: string) => string): Reply | undefined {
   const error = table.get('err');
   if (typeof error === 'string') return new ErrorReply('WRONG_ARGUMENTS', toLine(error));
   const status = table.get('ok');
   if (typeof status === 'string') return new SimpleString(toLine(status));
   const double = table.get('double');
-  if (typeof double === 'number') return new DoubleReply(double);
+  return typeof double === 'number' ? new DoubleReply(double) : undefined;
+}
+
+function toMapOrSet(table: LuaTable, convert: (member: LuaValue) => Reply): Reply | undefined {
   const map = table.get('map');
   if (map instanceof LuaTable) {
     const entries: [Reply, Reply][] = [];

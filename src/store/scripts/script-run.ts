@@ -1,22 +1,27 @@
 /**
  * The commands of one script: what `redis.call` does.
  *
- * Each is checked as a client's command is: its name, its number of words, the rights of the user, its arguments and its keys.
+ * Each is checked as a client's command is: its name, its number of arguments, the rights of the user, its arguments and its keys.
  */
 
 import { type KeyPlaces, SPREAD } from '../../base/key-places.js';
 import { levelOf } from '../../base/levels.js';
+import { LIMITS } from '../../base/limits.js';
 import type { ScriptHost } from '../../script/library/redis.js';
 import type { LuaValue } from '../../script/values.js';
 import { checkArity } from '../arguments.js';
 import { Refusal } from '../collections/refusal.js';
 import type { CommandDefinition, ExecutionContext } from '../command.js';
 import { NO_KEYS, slotOfKeys } from '../command-keys.js';
+import { quoinSize } from '../commands/quoin-size.js';
+import { checkUsageOptions, toUsage } from '../memory-usage.js';
 import { commandByName } from '../registry.js';
 import { ErrorReply, type Reply, SimpleString } from '../reply.js';
 import { WALKS } from '../transaction.js';
+import { checkArgumentSizes, checkKeySizes, checkNameSize } from './command-limits.js';
 import type { PublishedMessage } from './published.js';
 import type { DecodedCall } from './script-call.js';
+import { answerPubSub, PUBSUB_SUBCOMMANDS, type ScriptNode, type SizeLimits } from './script-node.js';
 import { luaValueOf, type Spend } from './script-replies.js';
 import { ScriptRights } from './script-rights.js';
 
@@ -41,11 +46,21 @@ const CONNECTION_COMMANDS =
 /** Commands that need no store, or that the store lacks. */
 const OWN_COMMANDS: ReadonlySet<string> = new Set(['echo', 'ping', 'publish', 'spublish', 'time']);
 
+/** Scripts can call these from level 2 on. */
+const INSPECTING_COMMANDS: ReadonlySet<string> = new Set(['info', 'memory', 'pubsub']);
+/** `MEMORY USAGE` needs a pattern for its key, but no right to read the value. */
+const MEMORY_USAGE: CommandDefinition = { ...quoinSize, keyAccess: ['none'] };
+
 const PUBLISHING = /^s?publish$/;
 
 /** Can scripts call a command, given the right to it? */
 export function isCalledByScripts(name: string): boolean {
-  return OWN_COMMANDS.has(name) || WALKS.has(name) || commandByName(name)?.scope === 'keys';
+  return (
+    OWN_COMMANDS.has(name) ||
+    INSPECTING_COMMANDS.has(name) ||
+    WALKS.has(name) ||
+    commandByName(name)?.scope === 'keys'
+  );
 }
 
 export class ScriptRun implements ScriptHost {
@@ -56,12 +71,25 @@ export class ScriptRun implements ScriptHost {
   readonly #rights: ScriptRights;
   readonly #places: KeyPlaces;
   readonly #slot: number;
+  readonly #level: number;
+  readonly #node: ScriptNode | undefined;
+  /** Undefined at level 1, where scripts have no such limits. */
+  readonly #limits: SizeLimits | undefined;
   readonly messages: PublishedMessage[] = [];
   /** The latest command that the script has called, if it is of a higher level than the script's entry. */
   tooEarly: CommandDefinition | undefined;
 
-  /** `spend`: called with the bytes that commands handle. */
-  constructor(call: DecodedCall, context: ExecutionContext, isReading: boolean, spend: Spend) {
+  /** `spend`: called with the bytes that commands handle. `node`: undefined when other replicas run the script too. */
+  constructor(
+    call: DecodedCall,
+    context: ExecutionContext,
+    isReading: boolean,
+    spend: Spend,
+    node: ScriptNode | undefined,
+  ) {
+    this.#level = levelOf(context);
+    this.#node = node;
+    this.#limits = this.#level >= 2 ? (node?.limits ?? LIMITS) : undefined;
     this.#spend = spend;
     this.#call = call;
     this.#isReading = isReading;
@@ -80,19 +108,49 @@ export class ScriptRun implements ScriptHost {
   }
 
   call(words: readonly Buffer[], protocol: 2 | 3): LuaValue {
-    return luaValueOf(this.#reply(words), protocol, this.#spend);
+    return luaValueOf(this.#reply(words), protocol, this.#level, this.#spend);
   }
 
   #reply([name, ...args]: readonly Buffer[]): Reply {
     const lowerCase = name!.toString('latin1').toLowerCase();
     const definition = this.#commandNamed(lowerCase);
     this.tooEarly = definition === undefined ? commandByName(lowerCase) : undefined;
+    const tooLarge = this.#limits && checkArgumentSizes(args, this.#limits);
+    if (tooLarge !== undefined) return tooLarge;
+    if (this.#level >= 2 && INSPECTING_COMMANDS.has(lowerCase)) return this.#inspect(lowerCase, args);
     const isOwn = OWN_COMMANDS.has(lowerCase);
     if (!isOwn && (definition === undefined || definition.internal === true))
       return failure(CONNECTION_COMMANDS.test(lowerCase) ? NOT_ALLOWED : UNKNOWN);
     const denial = this.#rights.denial(lowerCase, definition, args);
     if (denial !== undefined) return failure(DENIALS[denial]);
     return definition === undefined ? this.#ownReply(lowerCase, args) : this.#run(definition, args);
+  }
+
+  #inspect(name: string, args: readonly Buffer[]): Reply {
+    const denial = this.#inspectionDenial(name, args);
+    const node = this.#node;
+    if (name === 'info') {
+      if (denial !== undefined) return failure(DENIALS[denial]);
+      return node?.info?.(args) ?? failure(NOT_ALLOWED);
+    }
+    const [subcommandName, ...rest] = args;
+    if (subcommandName === undefined) return failure(WRONG_ARITY);
+    const subcommand = subcommandName.toString('latin1').toLowerCase();
+    if (name === 'pubsub' && !PUBSUB_SUBCOMMANDS.has(subcommand)) return failure(UNKNOWN);
+    if (name === 'memory' && subcommand !== 'usage') return failure(NOT_ALLOWED);
+    if (denial !== undefined) return failure(DENIALS[denial]);
+    if (name === 'pubsub')
+      return node === undefined
+        ? failure(NOT_ALLOWED)
+        : (answerPubSub(node, subcommand, rest) ?? failure(WRONG_ARITY));
+    const [key, ...options] = rest;
+    if (key === undefined) return failure(WRONG_ARITY);
+    return checkUsageOptions(options) ?? toUsage(key, this.#run(MEMORY_USAGE, [key]));
+  }
+
+  #inspectionDenial(name: string, args: readonly Buffer[]): keyof typeof DENIALS | undefined {
+    const right = name === 'info' ? name : `${name}|${args[0]?.toString('latin1').toLowerCase()}`;
+    return this.#rights.denial(right, right === 'memory|usage' ? MEMORY_USAGE : undefined, args.slice(1, 2));
   }
 
   /** A command of a higher level is unknown, as it is on replicas of an older release: the script could store any other error. */
@@ -106,6 +164,8 @@ export class ScriptRun implements ScriptHost {
     const [channel, payload] = args;
     if (channel === undefined || payload === undefined || args.length > 2) return failure(WRONG_ARITY);
     if (this.#isReading) return failure(READ_ONLY);
+    const tooLong = this.#limits && checkNameSize('channel', channel, this.#limits);
+    if (tooLong !== undefined) return tooLong;
     this.messages.push({ channel, payload, isSharded });
     return 0;
   }
@@ -126,7 +186,8 @@ export class ScriptRun implements ScriptHost {
     if (definition.scope !== 'keys' && !isWalk) return failure(NOT_ALLOWED);
     if (checkArity(definition, args.length) !== undefined) return failure(WRONG_ARITY);
     if (definition.isWrite && this.#isReading) return failure(READ_ONLY);
-    const refusal = definition.validate?.(args);
+    const refusal =
+      definition.validate?.(args) ?? (this.#limits && checkKeySizes(definition, args, this.#limits));
     if (refusal !== undefined) return refusal;
     // Where keys are spread, other groups have some of them.
     if (isWalk) return this.#places.areTogether ? this.#execute(definition, args) : failure(PART_OF_KEYS);
@@ -153,6 +214,8 @@ export class ScriptRun implements ScriptHost {
   allows([name, ...args]: readonly Buffer[]): boolean | undefined {
     const lowerCase = name!.toString('latin1').toLowerCase();
     const definition = this.#commandNamed(lowerCase);
+    if (this.#level >= 2 && INSPECTING_COMMANDS.has(lowerCase))
+      return this.#inspectionDenial(lowerCase, args) === undefined;
     if (definition === undefined && !CONNECTION_COMMANDS.test(lowerCase)) return undefined;
     return this.#rights.denial(lowerCase, definition, args) === undefined;
   }

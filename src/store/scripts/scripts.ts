@@ -10,6 +10,7 @@ import { type ScriptCall as EngineCall, ScriptEngine, ScriptFailure } from '../.
 import type { ScriptHost } from '../../script/library/redis.js';
 import { FULL_BUDGET, MAX_STEPS, ScriptEnded, type TimeLimit } from '../../script/meter.js';
 import { LuaSyntaxError } from '../../script/parse.js';
+import { isWord } from '../arguments.js';
 import type { CommandDefinition, ExecutionContext } from '../command.js';
 import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
 import { levelTooLow } from '../command-levels.js';
@@ -30,8 +31,10 @@ import {
   sourceOfCall,
   withoutSource,
 } from './script-call.js';
+import type { ScriptNode } from './script-node.js';
 import { line, toReply } from './script-replies.js';
 import { ScriptRun } from './script-run.js';
+import { parseShebang } from './shebang.js';
 import { hashOf, type ScriptSources } from './sources.js';
 
 /** One for the process: scripts run one after the other, and compiled ones serve all groups. */
@@ -42,6 +45,15 @@ const spend = (bytes: number): void => engine.meter.spendBytes(bytes);
 const WORK_PER_STEP = 4;
 
 export const NO_SCRIPT = ErrorReply.of('NO_SCRIPT', 'No matching script. Please use EVAL.');
+const WRITE_FLAG = ErrorReply.of(
+  'WRONG_ARGUMENTS',
+  'Can not execute a script with write flag using *_ro command.',
+);
+const NO_CLUSTER = ErrorReply.of(
+  'WRONG_ARGUMENTS',
+  "Can not run script on cluster, 'no-cluster' flag is set.",
+);
+
 /** Compiled scripts that this process keeps. */
 export function preparedScripts(): number {
   return engine.preparedCount;
@@ -61,6 +73,8 @@ export function wasEnded(reply: Reply): boolean {
 export class Scripts {
   /** While this is set, scripts are limited by time and memory instead of counted steps. It must not be set for a replay. */
   timeLimit: TimeLimit | undefined;
+  /** The node that has this state machine. Scripts see it only while they have a time limit, or outside the log. */
+  node: ScriptNode | undefined;
   readonly #sources: ScriptSources;
   /** The latest command in the log that has run a script, and what further scripts of the same transaction may do. */
   #present = { version: -1, budget: FULL_BUDGET };
@@ -109,12 +123,23 @@ export class Scripts {
     const call = decodeCall(args);
     const source = call.source ?? this.#sources.find(call.hash, context.keyspace.version);
     if (source === undefined) return NO_SCRIPT;
-    const run = new ScriptRun(call, context, isReading, spend);
     const { keyspace } = context;
     const { version } = keyspace;
     const { timeLimit } = this;
     const level = levelOf(context);
     const isShared = timeLimit === undefined && context.control !== undefined;
+    const flags = parseShebang(source, level);
+    if (flags instanceof ErrorReply) return flags;
+    const isReadOnly = flags?.has('no-writes') === true;
+    if (isReading && flags !== undefined && !isReadOnly) return WRITE_FLAG;
+    if (flags?.has('no-cluster') === true && keyspace.places?.areTogether !== true) return NO_CLUSTER;
+    const run = new ScriptRun(
+      call,
+      context,
+      isReading || isReadOnly,
+      spend,
+      isShared ? undefined : this.node,
+    );
     const before = isShared && version === this.#present.version ? this.#present.budget : FULL_BUDGET;
     // At level 1 each read-only script of a transaction has all steps. They count as work, which bounds their sum.
     const budget = isReading ? { steps: MAX_STEPS, work: before.work } : before;
@@ -188,6 +213,7 @@ const PROBE_BUDGET = { steps: MAX_STEPS, work: 10 * MAX_STEPS };
 /** Ends a script at its first command with keys. */
 const FIRST_KEY: ScriptHost = {
   call([name, ...args]) {
+    if (isWord(name!, 'MEMORY') && args[1] !== undefined) throw new FirstKeyFound(args[1]);
     const definition = commandByName(name!.toString('latin1').toLowerCase());
     const shape = definition && shapeOf(definition, args);
     if (shape === undefined || definition?.scope !== 'keys' || keyCount(shape, args.length) === 0)
@@ -230,6 +256,8 @@ export function firstKeyOf(
 
 /** Why a source cannot be loaded; undefined: it can. */
 export function checkSource(hash: string, source: Buffer, level: number): ErrorReply | undefined {
+  const flags = parseShebang(source, level);
+  if (flags instanceof ErrorReply) return flags;
   try {
     engine.prepare(hash, source, level);
     return undefined;

@@ -1,27 +1,20 @@
 /** MEMORY USAGE | STATS | DOCTOR | PURGE | MALLOC-STATS */
-import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../../../store/arguments.js';
 import { quoinSize } from '../../../store/commands/quoin-size.js';
+import { checkUsageOptions, toUsage } from '../../../store/memory-usage.js';
 import { DoubleReply, MapReply, OK, type Reply, VerbatimReply } from '../../../store/reply.js';
 import { ANSWERED } from '../connection-command.js';
 import { container } from '../container.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
-import { bulk, integer, lower } from '../words.js';
-
-/** Bytes of a record besides key and value: version, expiry, checksum and index. */
-const OVERHEAD_BYTES = 48;
+import { bulk } from '../words.js';
 
 /** Submitted like any command of the store, so that pipelined ones run concurrently. */
 function usage(client: ClientSession, args: readonly Buffer[]): Reply | typeof ANSWERED {
   const key = args[0]!;
-  if (args.length !== 1) {
-    if (args.length !== 3 || lower(args[1]) !== 'samples') return SYNTAX_ERROR;
-    const samples = integer(args[2]);
-    if (samples === undefined) return NOT_AN_INTEGER;
-    if (samples < 0) return SYNTAX_ERROR;
-  }
+  const error = checkUsageOptions(args.slice(1));
+  if (error !== undefined) return error;
   client.link.submit(client.lastCommand, quoinSize, [key], {
-    transform: (size) => (typeof size === 'number' ? key.length + size + OVERHEAD_BYTES : size),
+    transform: (size) => toUsage(key, size),
   });
   return ANSWERED;
 }
