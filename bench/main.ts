@@ -6,6 +6,9 @@ import { runCompareCommand } from './compare/main.js';
 import { runLoadCommand } from './load/main.js';
 import { isForOneNode, runNodeLoad } from './shards/main.js';
 
+/** `scripts/run.mjs` installs these packages first. */
+export { listComparePackages } from './compare/main.js';
+
 /** Returns the exit code. */
 export async function runBenchCommand(args: string[]): Promise<number> {
   if (args[0] === 'compare') return await runCompareCommand(args.slice(1));

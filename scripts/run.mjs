@@ -9,16 +9,6 @@ const COMMANDS = {
   bench: { entry: 'runBenchCommand', words: ['compare'] },
 };
 
-/** The peers that the benchmarks measure beside Quoin. Packages that cannot be installed are named in the output. */
-const PEER_PACKAGES = [
-  'redis-tools',
-  'redis-server',
-  'etcd-server',
-  'golang-go',
-  'golang-etcd-server-dev',
-  'nats-server',
-];
-
 await runScript(async () => {
   const [command, ...args] = process.argv.slice(2);
   if (!Object.hasOwn(COMMANDS, command)) {
@@ -28,9 +18,10 @@ await runScript(async () => {
   const { entry, words } = COMMANDS[command];
   await ensureInstalled();
   await ensureBuilt();
-  if (command === 'bench') installPackages(PEER_PACKAGES);
-  // A child of its own, so that options given to Node apply to it alone and signals reach it in one way.
   const module = join(ROOT, 'dist', command, 'main.js');
+  // The benchmark itself names the packages that cannot be installed.
+  if (command === 'bench') installPackages((await import(module)).listComparePackages(args));
+  // A child of its own, so that options given to Node apply to it alone and signals reach it in one way.
   const program = `const { ${entry} } = await import(${JSON.stringify(module)}); process.exitCode = await ${entry}(process.argv.slice(1));`;
   return await runChild(process.execPath, [
     '--input-type=module',

@@ -1,9 +1,9 @@
 /** `npm run bench`: measures the parts that are asked for, one after the other, prints their tables and stores their results. */
 import { existsSync } from 'node:fs';
 import { UsageError } from '../load/options.js';
-import { SYSTEMS } from '../systems/index.js';
 import type { SystemName } from '../systems/system.js';
 import { COMPARE_USAGE, type CompareOptions, parseCompareOptions } from './options.js';
+import { listMeasuredSystems, listPackages } from './packages.js';
 import type { Part, Run } from './part.js';
 import { PARTS } from './parts.js';
 import { renderResults, resultsOf, storeResults } from './results.js';
@@ -19,6 +19,12 @@ const PACKAGE_FILES: Readonly<Record<string, string>> = {
   'nats-server': '/usr/sbin/nats-server',
 };
 
+/** Returns the complaint about those of these packages that are not installed, if there are any. */
+function describeMissing(packages: readonly string[]): string | undefined {
+  const absent = packages.filter((one) => !existsSync(PACKAGE_FILES[one] ?? '/'));
+  return absent.length === 0 ? undefined : `Debian packages missing: ${absent.join(' ')}`;
+}
+
 class Comparison implements Run {
   readonly options: CompareOptions;
   readonly #args: readonly string[];
@@ -27,11 +33,10 @@ class Comparison implements Run {
 
   constructor(options: CompareOptions, args: readonly string[]) {
     const systems = new Set<SystemName>();
-    for (const { name, packages } of SYSTEMS) {
-      if (!options.systems.has(name)) continue;
-      const absent = packages.filter((one) => !existsSync(PACKAGE_FILES[one] ?? '/'));
-      if (absent.length === 0) systems.add(name);
-      else this.#missing.push(`${name}: Debian packages missing: ${absent.join(' ')}`);
+    for (const { name, packages } of listMeasuredSystems(options)) {
+      const missing = describeMissing(packages);
+      if (missing === undefined) systems.add(name);
+      else this.#missing.push(`${name}: ${missing}`);
     }
     this.options = { ...options, systems };
     this.#args = args;
@@ -46,6 +51,8 @@ class Comparison implements Run {
     for (const part of parts)
       if (this.options.only.has(part.name))
         await this.attempt(part.name, async () => {
+          const missing = describeMissing(part.packages?.(this.options) ?? []);
+          if (missing !== undefined) throw new Error(missing);
           this.say(`${part.name} ...`);
           this.#keep({ [part.name]: await part.measure(this) });
         });
@@ -74,6 +81,17 @@ class Comparison implements Run {
     Object.assign(this.#figures, figures);
     const { results } = this.options;
     if (results !== undefined) storeResults(resultsOf(this.#args, figures, []), results);
+  }
+}
+
+/** Returns the Debian packages for a run with these arguments. `--help` and wrong arguments need none. */
+export function listComparePackages(args: readonly string[]): readonly string[] {
+  try {
+    const options = parseCompareOptions(args);
+    return options === undefined ? [] : listPackages(options);
+  } catch (error) {
+    if (error instanceof UsageError) return [];
+    throw error;
   }
 }
 

@@ -1,5 +1,6 @@
 /** The contract of a part of the benchmarks, which is measured, stored and shown by itself. Another part is a line in `parts.ts`. */
 import type { Plot } from '../support/plot.js';
+import type { SystemName } from '../systems/system.js';
 import type { CompareOptions } from './options.js';
 import type { Table } from './table.js';
 
@@ -14,6 +15,10 @@ export interface Run {
 
 export interface Part<Figures = unknown> {
   readonly name: string;
+  /** The systems that it measures if `--systems` has them. It needs their packages. */
+  readonly systems?: readonly SystemName[];
+  /** Further Debian packages that it needs. */
+  packages?(options: CompareOptions): readonly string[];
   /** `Figures` are stored as JSON. */
   measure(run: Run): Promise<Figures>;
   tables(figures: Figures): readonly Table[];

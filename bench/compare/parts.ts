@@ -47,6 +47,7 @@ export const repair = part({
 
 export const failover = part({
   name: 'failover',
+  systems: ['quoin', 'etcd'],
   measure: async ({ options: { sync, systems, kills, etcdKills }, attempt, say }) => {
     const outages: Outages = {};
     const kill = async (
@@ -85,6 +86,7 @@ export const PARTS = [
   failover,
   part({
     name: 'client',
+    packages: () => ['redis-server', 'redis-tools'],
     measure: ({ options: { rounds, clientTurnMs }, say }) => measureClientRates(rounds, clientTurnMs, say),
     tables: clientRatesTable,
   }),
@@ -108,16 +110,19 @@ export const PARTS = [
   }),
   part({
     name: 'moving',
+    systems: ['quoin', 'redis-cluster'],
     measure: ({ options: { movingKeys, systems }, say }) => measureMoving(movingKeys, systems, say),
     tables: movingTable,
   }),
   part({
     name: 'engines',
+    packages: () => ['redis-tools'],
     measure: ({ options, say }) => measureEngines(options.engineKeys, say),
     tables: enginesTable,
   }),
   part({
     name: 'growth',
+    packages: ({ growth }) => (growth.engines === undefined ? ['redis-server'] : []),
     measure: async ({ options, attempt, say }) => {
       const figures: GrowthFigures[] = [];
       await attempt('growth', () => measureGrowth(options.growth, say, figures));
@@ -136,11 +141,13 @@ export const PARTS = [
   }),
   part({
     name: 'users',
+    packages: () => ['redis-tools'],
     measure: ({ options: { rounds, requests }, say }) => measureUserRates(rounds, requests, say),
     tables: userRatesTable,
   }),
   part({
     name: 'tls',
+    packages: () => ['redis-tools'],
     measure: ({ options: { rounds, requests }, say }) => measureTlsRates(rounds, requests, say),
     tables: tlsRatesTable,
   }),

@@ -136,6 +136,7 @@ async function measureRedis(run: Run, figures: TypeFigures): Promise<void> {
 
 export const types: Part<TypeFigures> = {
   name: 'types',
+  systems: ['quoin', 'redis-replicated'],
   async measure(run) {
     const { rounds, systems, typeElements } = run.options;
     const figures: TypeFigures = { elements: typeElements, quoin: {}, redis: {}, small: {}, large: {} };

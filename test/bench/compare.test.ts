@@ -3,6 +3,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { listComparePackages } from '../../bench/compare/main.js';
 import { MEASURE_NAMES, parseCompareOptions } from '../../bench/compare/options.js';
 import {
   RESULTS_DIRECTORY,
@@ -289,4 +290,37 @@ describe('results', () => {
     });
     expect(storedResult('growth', directory)).toBeUndefined();
   });
+});
+
+describe('Debian packages', () => {
+  const listFor = (line: string): string => [...listComparePackages(line.split(' '))].sort().join(' ');
+  const TOOLS = 'redis-tools';
+  const REDIS = 'redis-server redis-tools';
+  const ETCD = 'etcd-server golang-etcd-server-dev golang-go';
+  const ALL = `${ETCD} nats-server ${REDIS}`;
+  const MEASURES_BY_PACKAGES = {
+    '': 'limits groups disk latency shards optimizations repair slow-replica near grpc memory simulator ring-load scale',
+    [TOOLS]: 'set-plain get-plain set-plain-pipelined engines users tls',
+    [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types client moving',
+    'redis-server': 'growth',
+    [`${ETCD} ${TOOLS}`]: 'failover',
+    [ALL]: 'set get',
+  };
+
+  test('are those that each measure runs', () => {
+    const expected = Object.entries(MEASURES_BY_PACKAGES).flatMap(([packages, names]) =>
+      names.split(' ').map((name) => [name, packages]),
+    );
+    const found = MEASURE_NAMES.map((name) => [name, listFor(`--only ${name}`)]);
+    expect(Object.fromEntries(found)).toEqual(Object.fromEntries(expected));
+  });
+
+  test.each([
+    ['--quick', ALL],
+    ['--only set,failover --systems quoin', TOOLS],
+    ['--only set --systems nats', 'nats-server'],
+    ['--only growth --engines lmdb', ''],
+    ['--help', ''],
+    ['--only nonsense', ''],
+  ])('for %s are: %s', (line, packages) => expect(listFor(line)).toBe(packages));
 });
