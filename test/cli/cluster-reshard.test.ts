@@ -1,9 +1,12 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
+import { startRespServer } from '../../src/api/resp/server.js';
 import { QuoinError } from '../../src/base/errors.js';
+import { prepareCluster } from '../../src/cli/up/layout.js';
 import { loggedReplications } from '../../src/cluster/logs.js';
 import type { ClusterMap } from '../../src/cluster/map.js';
 import { parseConfiguration, readShardFile } from '../../src/server/configuration/index.js';
@@ -188,5 +191,42 @@ describe('with half of the shards', () => {
     expect((await keep(1)).code).toBe(0);
     expect(parseConfiguration(textOfFile(), file).cluster.shards).toEqual(SHARDS.slice(0, 1));
     expect(textOfFile()).toContain('node: { id: shard0 } # the first one');
+  });
+});
+
+describe('--dir', () => {
+  /** Makes the directory of a local store, and answers at the ports of its first node. */
+  async function openLocal(): Promise<{ readonly dir: string; readonly local: ShardedNode }> {
+    const dir = join(directory, 'local');
+    const basePort = await freeBasePort(quoinPortOffsets(4));
+    const [first] = (await prepareCluster({ dir, preset: 'simple', basePort })).nodes;
+    const local = new ShardedNode({ id: 'shard0' });
+    const self = { ...local.map().nodes[0]!, resp: first!.resp, http: first!.http };
+    const map = local.map.bind(local);
+    local.self = () => self;
+    local.map = () => ({ ...map(), nodes: map().nodes.with(0, self) });
+    const resp = await startRespServer({ node: local, address: self.resp });
+    const http = await startHttpServer({ node: local, address: self.http });
+    onTestFinished(async () => void (await Promise.all([resp.close(), http.close()])));
+    return { dir, local };
+  }
+
+  test('names the ports to ask, whatever QUOIN_URL says', async () => {
+    const { dir, local } = await openLocal();
+    writeFileSync(file, PRESENT.replace(SHARDS[0]!.address, local.self().http));
+    const words = ['cluster', 'reshard', '--dir', dir, '--config', file, '--shards', '1', '--no-wait'];
+    const { code, err } = await quoin(words, { QUOIN_URL: `http://${server.address}` });
+    expect([code, err]).toEqual([0, '']);
+    expect([local.reshardings, node.reshardings]).toEqual([1, 0]);
+  });
+
+  test('is not applied to another store that --http names', async () => {
+    const { dir } = await openLocal();
+    expectFailure(
+      await quoin(['cluster', 'reshard', '--dir', dir, '--http', server.address]),
+      1,
+      'WRONG_CLUSTER',
+    );
+    expect(node.reshardings).toBe(0);
   });
 });

@@ -15,7 +15,7 @@ import { QuoinError } from '../../base/errors.js';
 import type { ClusterClient } from '../../client/cluster-client.js';
 import { shardFileText } from '../../server/configuration/index.js';
 import { differenceBetween, nodesOf, type ShardDescription } from '../../topology/static/shards.js';
-import { type ConnectionOptions, integerOption, withCluster, withHttp } from '../connection.js';
+import { type ConnectionOptions, integerOption, withHttp } from '../connection.js';
 import { Drafts } from '../drafts.js';
 import { keepShards, LocalShards, NamedShards } from '../fewer-shards.js';
 import { type CliContext, type CliIo, printJson, printLine, shellWord, shortPath } from '../io.js';
@@ -23,6 +23,7 @@ import { type PresentShards, ShardedStore } from '../sharded-store.js';
 import { StoreFile } from '../store-file.js';
 import { layoutIn } from '../up/layout.js';
 import { localClusterAt } from '../up/listeners.js';
+import { withLocalCluster } from '../up/local-connection.js';
 import { checkFree } from '../up/ports.js';
 import { doubleLayout, shortenLayout } from '../up/shard-changes.js';
 import { supervisorOf } from '../up/state.js';
@@ -205,7 +206,7 @@ export function addReshardCommand(cluster: Command, context: CliContext): void {
     )
     .option(
       '--dir <dir>',
-      'directory of the local store that quoin up runs (default: the one of the node that answers)',
+      'directory of the local store that quoin up runs, whose nodes are asked (default: the one of the node that answers)',
     )
     .option('--no-wait', 'return as soon as it has begun')
     .option('--json', 'print a JSON object')
@@ -214,7 +215,7 @@ export function addReshardCommand(cluster: Command, context: CliContext): void {
       '\nKeys can be read and written meanwhile. Ctrl-C ends the command alone: the keys go on moving. The same command again goes on where it was.\n\nExamples:\n  $ quoin cluster reshard\n  $ quoin cluster reshard --shards 2\n  $ quoin cluster reshard --config shards.yaml --add 10.0.0.5:8080,10.0.0.6:8080 --add 10.0.0.7:8080,10.0.0.8:8080',
     )
     .action(async (options: ReshardOptions, command: Command) => {
-      await withCluster(options, io, async (client) => {
+      await withLocalCluster(options, io, async (client) => {
         const store = new ShardedStore(client);
         const before = await store.present();
         checkCount(before.shards.length, options);
