@@ -76,11 +76,14 @@ spec:
           image: registry.example/quoin # made with deploy/docker/Dockerfile
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: POD_UID, valueFrom: { fieldRef: { fieldPath: metadata.uid } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
           args:
             - start
             - --restart
             - --config=/etc/quoin/quoin.yaml
+            # A pod that returns after scaling down finds the data of a removed node on its volume. It then joins as a new node.
+            - --rejoin=$(POD_UID)
             - --set
             - node.id=$(POD)
             - advertise=$(POD).quoin.$(NAMESPACE).svc

@@ -6,8 +6,11 @@
  * - only a connection with a certificate of the cluster's authority counts as a node's. Without `security.tls.ca` there are none;
  * - certificates are read again while the node runs. Unusable ones are reported, and the previous ones stay in use.
  */
+
 import { createPublicKey, X509Certificate } from 'node:crypto';
+import { accessSync, constants } from 'node:fs';
 import type { Socket } from 'node:net';
+import { dirname } from 'node:path';
 import { type ConnectionOptions, type SecureContextOptions, TLSSocket } from 'node:tls';
 import type {
   AcceptConnection,
@@ -94,7 +97,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
       files: [cert, key, ...(ca === undefined ? [] : [ca])],
       reload: () => this.reload(),
       renew: () => this.#renew(),
-      warnings: () => this.#expiryWarnings(),
+      warnings: () => [...this.#expiryWarnings(), ...this.#renewalWarnings()],
       logger: options.logger,
       ...(options.lookMs === undefined ? {} : { lookMs: options.lookMs }),
     });
@@ -113,7 +116,28 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
         ? ['connections without TLS are accepted: remove security.tls.optional when all clients use TLS']
         : []),
       ...this.#expiryWarnings(),
+      ...this.#renewalWarnings(),
     ];
+  }
+
+  /** The renewal is months away, so the operator is told now that it would fail. */
+  #renewalWarnings(): readonly string[] {
+    if (this.#findRenewedName() === undefined) return [];
+    const directory = dirname(this.#options.configuration.cert);
+    try {
+      accessSync(directory, constants.W_OK);
+      return [];
+    } catch {
+      return [`the certificate cannot be renewed, because this node may not write to ${directory}`];
+    }
+  }
+
+  /** Returns the node that the certificate names, unless it is from elsewhere and so is renewed by its issuer. */
+  #findRenewedName(): string | undefined {
+    const { configuration, clusterName } = this.#options;
+    const { certificate } = this.#credentials;
+    const isOwn = isMadeHere(certificate) && configuration.key === configuration.cert;
+    return isOwn ? [...nodesNamedBy(certificate, clusterName)][0] : undefined;
   }
 
   #expiryWarnings(): readonly string[] {
@@ -127,14 +151,12 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
 
   /** Renews a certificate made by Quoin after two thirds of its lifetime, through the node that has the authority. */
   async #renew(): Promise<void> {
-    const { configuration, node, clusterName, logger } = this.#options;
+    const { configuration, node, logger } = this.#options;
     const { certificate } = this.#credentials;
     const [fromMs, toMs] = [certificate.validFrom, certificate.validTo].map((date) => Date.parse(date));
     const isDue = Date.now() > fromMs! + (toMs! - fromMs!) * RENEWED_AT_SHARE;
-    // Certificates from elsewhere are renewed by their issuers.
-    const [own] = nodesNamedBy(certificate, clusterName);
-    if (!isDue || own === undefined || !isMadeHere(certificate) || configuration.key !== configuration.cert)
-      return;
+    const own = this.#findRenewedName();
+    if (!isDue || own === undefined) return;
     const key = newKey();
     const publicKey = createPublicKey(key);
     const renewed =

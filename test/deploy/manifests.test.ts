@@ -1,12 +1,13 @@
 /** The files in `deploy/` are valid, and what they start are nodes with the configuration that they mean. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { StatefulSet } from 'kubernetes-models/apps/v1';
 import { PodDisruptionBudget } from 'kubernetes-models/policy/v1';
 import { ConfigMap, Service } from 'kubernetes-models/v1';
 import { describe, expect, test } from 'vitest';
+import { ROOT } from '../../bench/support/checkout.js';
 import { parseConfiguration } from '../../src/server/configuration/index.js';
 import type { NodeConfiguration } from '../../src/server/configuration/types.js';
 import {
@@ -53,6 +54,10 @@ describe('Kubernetes', () => {
   });
 
   test('its pods are one cluster', () => expectCluster(kubernetesCommands()));
+
+  test('a pod that returns after scaling down is told from a restarted one by its UID', () => {
+    for (const { id, words } of kubernetesCommands()) expect(words).toContain(`--rejoin=uid-of-${id}`);
+  });
 });
 
 test('the services of the compose file are one cluster', () => expectCluster(composeCommands()));
@@ -73,8 +78,31 @@ describe('systemd', () => {
     }
   });
 
+  test('lets a node renew a certificate in /etc/quoin', () => {
+    expect(/^ReadWritePaths=(.*)$/m.exec(unit)?.[1]?.split(' ')).toContain('/etc/quoin');
+    expect(readFileSync(join(ROOT, 'docs/production.md'), 'utf8')).toContain(
+      'chown -R quoin:quoin /etc/quoin',
+    );
+  });
+
   test('runs each instance in a directory of its own', () => {
     const { node } = configurationOf(unitCommand('n7'));
     expect([node.id, node.dataDir]).toEqual(['n7', '/var/lib/quoin/n7/data']);
   });
+});
+
+test('no page or manifest fetches a package named quoin from the public registry', () => {
+  const paths = ['docs', 'deploy', 'examples', 'bench'].flatMap((folder) =>
+    readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((path) => join(folder, path)),
+  );
+  const fetching = /\b(npm|pnpm|yarn) (install|i|add)( [^\s`&|]+)*? quoin(@\S+)?(?![\w./-])|^npx quoin\b.*/gm;
+  const found = ['README.md', 'CONTRIBUTING.md', ...paths]
+    .filter((path) => /(\.md|\.yaml|\.service|Dockerfile)$/.test(path))
+    .flatMap(
+      (path) =>
+        readFileSync(join(ROOT, path), 'utf8')
+          .match(fetching)
+          ?.map((line) => `${path}: ${line}`) ?? [],
+    );
+  expect(found).toEqual([]);
 });

@@ -2,7 +2,7 @@
 import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import { joinCluster } from '../../src/cli/joining.js';
@@ -181,4 +181,24 @@ test('a running node has its certificate renewed after two thirds of its time', 
   await until(() => tls.expiresAtMs > before + 300 * 24 * HOUR_MS);
   expect(readFileSync(cert, 'utf8')).not.toContain(old);
   expect(hostsNamedBy(tls.credentials.certificate)).toContain('10.0.0.3');
+});
+
+test('a node warns at once when it cannot write where its certificate will be renewed', () => {
+  const files = new TestAuthority();
+  const key = newKey();
+  const issued = authority.issue('n3', ['10.0.0.3'], createPublicKey(key));
+  const cert = files.write('node.pem', certificateText(key, issued));
+  const configuration = tlsConfiguration({
+    cert,
+    key: cert,
+    ca: files.write('ca.crt', authority.certificate),
+  });
+  const tls = new NodeTls({ configuration, clusterName: 'quoin', node: 'n3', logger: SILENT_LOGGER });
+  onTestFinished(() => tls.close());
+  expect(tls.warnings()).toEqual([]);
+  // Permissions would not stop root, which may run this test.
+  files.remove();
+  expect(tls.warnings()).toEqual([
+    `the certificate cannot be renewed, because this node may not write to ${dirname(cert)}`,
+  ]);
 });

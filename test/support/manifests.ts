@@ -64,6 +64,7 @@ export function kubernetesCommands(): readonly NodeCommand[] {
     const id = `${metadata.name}-${ordinal}`;
     const fields = new Map([
       ['metadata.name', id],
+      ['metadata.uid', `uid-of-${id}`],
       ['metadata.namespace', 'default'],
     ]);
     const environment = new Map(

@@ -1,6 +1,6 @@
 /** `quoin start`: runs one node in the foreground, from a configuration file. */
 import { type Command, Option } from 'commander';
-import { formatAddress, parseAddress, splitAddress } from '../../base/address.js';
+import { parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import type { ServedNode } from '../../embed/serve.js';
 import type { NodeChoice, NodeConfiguration } from '../../server/configuration/index.js';
@@ -10,6 +10,7 @@ import { loadConfiguration } from '../configuration.js';
 import { failureLine } from '../failure.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { createLogger } from '../logger.js';
+import { runWithRejoin, toPeerAddress } from '../rejoin.js';
 import { superviseNode } from '../start-again.js';
 import { withListeners } from '../up/listeners.js';
 
@@ -24,6 +25,7 @@ interface StartOptions {
   readonly acceptCopy?: boolean;
   readonly join?: string;
   readonly token?: string;
+  readonly rejoin?: string;
   readonly spare?: boolean;
   readonly set?: readonly string[];
   readonly restart?: boolean;
@@ -87,9 +89,9 @@ async function fileOf(options: StartOptions): Promise<string | undefined> {
 }
 
 /** A node that joins itself would start a cluster of its own. */
-function checkJoin({ advertise, listen, cluster }: NodeConfiguration): void {
-  const own = formatAddress(advertise, splitAddress(listen.grpc).port);
-  if (cluster.join.includes(own))
+function checkJoin(configuration: NodeConfiguration): void {
+  const own = toPeerAddress(configuration);
+  if (configuration.cluster.join.includes(own))
     throw new QuoinError(
       'USAGE',
       `--join: ${own} is this node's own address; name other nodes, or give this one another listen.grpc`,
@@ -135,6 +137,10 @@ export function addStartCommand(program: Command, context: CliContext): void {
       '--token <token>',
       'with --join: come in as a new machine, with a token of quoin init; writes quoin.yaml unless --config names a file',
     )
+    .option(
+      '--rejoin <instance>',
+      'if the node was removed while it ran as another instance, such as a pod with another UID: move its data aside and join as a new node',
+    )
     .option('--spare', 'store nothing until this node takes the place of another (quoin cluster replace)')
     .option(
       '--accept-copy',
@@ -173,22 +179,22 @@ export function addStartCommand(program: Command, context: CliContext): void {
         // wait for the thread that writes to LMDB, which may in turn wait for this one.
         if (again) process.kill(process.pid, 'SIGKILL');
       });
-      let forgetHangUps = (): unknown => undefined;
-      try {
+      let service: ServedNode | undefined;
+      // `service` changes when the node restarts for a repair, so the listener reads the variable each time.
+      // Also without certificates: a service that is told to read its files again must not stop.
+      const forgetHangUps = io.onHangUp(() => service?.reloadCertificates?.());
+      const run = async (current: NodeConfiguration): Promise<void> => {
         const { serveNode } = await import('../../embed/serve.js');
         const serve = async (acceptsCopy = false): Promise<ServedNode | undefined> => {
-          const starting = serveNode(configuration, logger, { acceptsCopy, waitsForRoom: true });
+          const starting = serveNode(current, logger, { acceptsCopy, waitsForRoom: true });
           const started = await Promise.race([starting, stopAsked]);
           // When the command is asked to stop during the start, the node is stopped as soon as it has started, if the process
           // still exists then.
           if (started === undefined) starting.then((late) => late.stop()).catch(() => undefined);
           return started;
         };
-        let service = await serve(options.acceptCopy === true);
+        service = await serve(options.acceptCopy === true);
         if (service === undefined) return;
-        // `service` changes when the node restarts for a repair, so the listener reads the variable each time.
-        // Also without certificates: a service that is told to read its files again must not stop.
-        forgetHangUps = io.onHangUp(() => service?.reloadCertificates?.());
         if (options.join !== undefined)
           await untilServing(service.node, Promise.race([service.ended, stopAsked]));
         const { id, dataDir } = configuration.node;
@@ -214,6 +220,12 @@ export function addStartCommand(program: Command, context: CliContext): void {
           if (performance.now() - startedAtMs > LONG_MS) repairs = 0;
         }
         if (failure !== undefined) throw failure;
+      };
+      try {
+        const { rejoin: instance } = options;
+        const isReady = (): boolean => service?.node.ready() === true;
+        if (instance === undefined) await run(configuration);
+        else await runWithRejoin({ instance, configuration, logger, run, isReady });
       } catch (error) {
         // The node has left the cluster as intended, perhaps while it was stopped. The exit code is 0, so that service managers do not restart it.
         if (error instanceof QuoinError && error.code === 'NODE_REMOVED')

@@ -24,11 +24,16 @@ function dirOption(dir: string): string {
   return path === '.quoin' ? '' : ` --dir ${path}`;
 }
 
-function closingWords({ detach, ephemeral }: ReadyOptions, dir: string): string {
+/** Outside a project that has Quoin, `npx quoin` would fetch whatever has that name in the public registry. */
+function describeProgram({ environment }: CliIo): string {
+  return environment.npm_command === undefined ? 'quoin' : 'npx quoin';
+}
+
+function closingWords({ detach, ephemeral }: ReadyOptions, dir: string, program: string): string {
   const kept = ephemeral === true ? 'and removes its data' : 'and keeps its data';
   if (detach !== true) return `Ctrl-C stops the cluster ${kept}.`;
   const option = dirOption(dir);
-  return `The cluster runs in the background: \`npx quoin ps${option}\` shows it, \`npx quoin stop${option}\` stops it ${kept}.`;
+  return `The cluster runs in the background: \`${program} ps${option}\` shows it, \`${program} stop${option}\` stops it ${kept}.`;
 }
 
 export function printReady(
@@ -69,7 +74,7 @@ export function printReady(
     ...(proxy === undefined
       ? []
       : [`${curl} -L ${scheme}://${proxy}/get?key=greeting    (the proxy sends it to the next coordinator)`]),
-    `  npx quoin cluster status${url}`,
+    `  ${describeProgram(io)} cluster status${url}`,
   ];
   const table = formatTable(
     ['node', 'pid', 'roles', 'Redis clients', 'HTTP', 'peers', 'log'],
@@ -86,6 +91,6 @@ ${table}
 Try in another terminal:
 ${examples.join('\n')}
 
-${closingWords(options, dir)}`,
+${closingWords(options, dir, describeProgram(io))}`,
   );
 }
