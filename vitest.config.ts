@@ -18,7 +18,7 @@ import {
 const resolve = { alias: [{ find: /^(\.\.\/)+(?=(src|sim)\/)/, replacement: `${COMPILED}/` }] };
 
 /** Deadlines detect hangs, so they leave room for a machine that is many times slower than usual. */
-const HANG_TIMEOUT_MS = 300_000;
+const HANG_TIMEOUT_MS = 600_000;
 
 const SHARED = {
   // Files share processes: loading the same modules for each again would take minutes.

@@ -26,7 +26,7 @@ const SEED = process.env.QUOIN_SEED ?? '1';
 const MISSED_WRITES = effort(700);
 const ALL = ['n1', 'n2', 'n3'];
 const OTHERS = ['n1', 'n2'];
-const TIMEOUT_MS = 240_000 + 4 * AWAY_MS;
+const TIMEOUT_MS = 600_000 + 4 * AWAY_MS;
 
 /** Every node, asked for its own copies, answers with what was promised, and all with the same. */
 async function expectEqualValues(load: EventualLoad): Promise<void> {

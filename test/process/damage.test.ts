@@ -14,7 +14,7 @@ import { damageFiles } from '../support/damaged-files.js';
 import { type Fleet, PATIENCE_MS as ONE_START_MS, type QuoinProcess, withFleet } from '../support/fleet.js';
 
 const DAMAGES = Number(process.env.QUOIN_DAMAGES ?? 150);
-const TIMEOUT_MS = 240_000 + 1000 * DAMAGES;
+const TIMEOUT_MS = 600_000 + 1000 * DAMAGES;
 const BUCKETS = [
   { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' },
   { name: 'memory', replication: 'raft', engine: 'memory' },

@@ -24,8 +24,6 @@ interface Store {
 const WRITERS = 2;
 /** Between the requests of a writer: up to four nodes share the processors with it. */
 const PAUSE_MS = 5;
-/** Most slots move twice, which takes long where much else is going on. */
-const TIMEOUT_MS = 300_000;
 
 let directory: string;
 let basePort: number;
@@ -65,51 +63,47 @@ async function use(store: Store, name: string, isOver: () => boolean): Promise<n
   return count;
 }
 
-test(
-  'a cluster grows and shrinks under cluster clients that see no error',
-  async () => {
-    const ioredis = new Cluster([{ host: '127.0.0.1', port: basePort }], {
-      redisOptions: { connectionName: 'cluster' },
-    });
-    closers.push(() => ioredis.disconnect());
-    const nodeRedis = createCluster({
-      rootNodes: [{ url: `redis://127.0.0.1:${basePort}` }],
-      defaults: { name: 'cluster' },
-    });
-    nodeRedis.on('error', () => undefined);
-    await nodeRedis.connect();
-    closers.push(() => nodeRedis.destroy());
+test('a cluster grows and shrinks under cluster clients that see no error', async () => {
+  const ioredis = new Cluster([{ host: '127.0.0.1', port: basePort }], {
+    redisOptions: { connectionName: 'cluster' },
+  });
+  closers.push(() => ioredis.disconnect());
+  const nodeRedis = createCluster({
+    rootNodes: [{ url: `redis://127.0.0.1:${basePort}` }],
+    defaults: { name: 'cluster' },
+  });
+  nodeRedis.on('error', () => undefined);
+  await nodeRedis.connect();
+  closers.push(() => nodeRedis.destroy());
 
-    let isOver = false;
-    const writers = Object.entries({ ioredis, nodeRedis }).flatMap(([kind, store]: [string, Store]) =>
-      Array.from({ length: WRITERS }, (_, number) => {
-        const name = `${kind}-${number}`;
-        return { name, written: use(store, name, () => isOver) };
-      }),
-    );
-    const failed = Promise.race(writers.map(({ written }) => written.then(() => undefined)));
-    const change = async (): Promise<void> => {
-      const dir = ['--dir', join(directory, 'data')];
-      await quoin('cluster', 'add', '--count', '2', ...dir);
-      await quoin('cluster', 'add', ...dir);
-      await onCluster('remove', 'n2');
-    };
-    // An error of a writer ends the test with that error.
-    await Promise.race([change(), failed]);
-    isOver = true;
+  let isOver = false;
+  const writers = Object.entries({ ioredis, nodeRedis }).flatMap(([kind, store]: [string, Store]) =>
+    Array.from({ length: WRITERS }, (_, number) => {
+      const name = `${kind}-${number}`;
+      return { name, written: use(store, name, () => isOver) };
+    }),
+  );
+  const failed = Promise.race(writers.map(({ written }) => written.then(() => undefined)));
+  const change = async (): Promise<void> => {
+    const dir = ['--dir', join(directory, 'data')];
+    await quoin('cluster', 'add', '--count', '2', ...dir);
+    await quoin('cluster', 'add', ...dir);
+    await onCluster('remove', 'n2');
+  };
+  // An error of a writer ends the test with that error.
+  await Promise.race([change(), failed]);
+  isOver = true;
 
-    const client = createClient({ url: `redis://127.0.0.1:${basePort + 3}` });
-    client.on('error', () => undefined);
-    await client.connect();
-    closers.push(() => client.destroy());
-    for (const { name, written } of writers) {
-      const count = await written;
-      expect(count).toBeGreaterThan(50);
-      const keys = Array.from({ length: count }, (_, number) => `${name}:${number}`);
-      expect(await client.mGet(keys)).toEqual(keys.map((_, number) => `value ${number}`));
-    }
-    const status = JSON.parse(await onCluster('status', '--json')) as { readonly nodes: { id: string }[] };
-    expect(status.nodes.map(({ id }) => id).sort()).toEqual(['n1', 'n3', 'n4']);
-  },
-  TIMEOUT_MS,
-);
+  const client = createClient({ url: `redis://127.0.0.1:${basePort + 3}` });
+  client.on('error', () => undefined);
+  await client.connect();
+  closers.push(() => client.destroy());
+  for (const { name, written } of writers) {
+    const count = await written;
+    expect(count).toBeGreaterThan(50);
+    const keys = Array.from({ length: count }, (_, number) => `${name}:${number}`);
+    expect(await client.mGet(keys)).toEqual(keys.map((_, number) => `value ${number}`));
+  }
+  const status = JSON.parse(await onCluster('status', '--json')) as { readonly nodes: { id: string }[] };
+  expect(status.nodes.map(({ id }) => id).sort()).toEqual(['n1', 'n3', 'n4']);
+});

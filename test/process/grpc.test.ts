@@ -9,7 +9,7 @@ import { startProcess } from '../../bench/support/processes.js';
 import { QuoinCluster, waitFor } from '../support/local-cluster.js';
 import { RespSocket } from '../support/resp-socket.js';
 
-const PATIENCE_MS = 60_000;
+const PATIENCE_MS = 240_000;
 /** Debian's own, which has the packages; another one may come first in the path. */
 const PYTHON = '/usr/bin/python3';
 

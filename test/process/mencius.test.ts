@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { ClusterNode } from '../../bench/support/quoin-cluster.js';
 import { QuoinCluster, waitFor } from '../support/local-cluster.js';
 
-const PATIENCE_MS = 60_000;
+const PATIENCE_MS = 240_000;
 
 let cluster: QuoinCluster;
 

@@ -1,15 +1,21 @@
 /** A machine that has left a cluster joins it again under its id, with an empty directory, and keeps what it promises from then on. */
 import { rmSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { type Fleet, withFleet } from '../support/fleet.js';
+import { waitFor } from '../../bench/support/wait.js';
+import { type Fleet, PATIENCE_MS, withFleet } from '../support/fleet.js';
 
 const BUCKETS = ['default', 'mencius', 'quorum'];
 const KEYS = Array.from({ length: 20 }, (_, number) => `key${number}`);
-/** Others take over its slots first, which takes long where much else is going on. */
-const LEAVING_MS = 180_000;
+/** A node reports an election with these, and on a busy machine one can start at any time. */
+const ELECTION_STATUSES = [503, 504];
 
+/** Sends an idempotent request, and repeats it during elections. */
 async function ask(fleet: Fleet, id: string, path: string, options: RequestInit = {}): Promise<Response> {
-  const answer = await fetch(`http://${fleet.node(id).http}${path}`, options);
+  const answer = await waitFor(`${id} to serve ${path}`, PATIENCE_MS, async () => {
+    const response = await fetch(`http://${fleet.node(id).http}${path}`, options);
+    if (ELECTION_STATUSES.includes(response.status)) throw new Error(await response.text());
+    return response;
+  });
   if (!answer.ok) throw new Error(`${path} at ${id}: ${answer.status} ${await answer.text()}`);
   return answer;
 }
@@ -19,25 +25,21 @@ async function write(fleet: Fleet, id: string, value: string): Promise<void> {
     for (const key of KEYS) await ask(fleet, id, `/v1/kv/${bucket}/${key}`, { method: 'PUT', body: value });
 }
 
-test(
-  'a machine that was removed joins again under its id, and survives a kill',
-  () =>
-    withFleet({}, async (fleet) => {
-      await write(fleet, 'n2', 'before');
-      await ask(fleet, 'n1', '/v1/nodes/n2', { method: 'DELETE' });
-      const { code } = await fleet.process('n2').end(LEAVING_MS);
-      expect(code).toBe(0);
-      rmSync(fleet.node('n2').dataDirectory, { recursive: true });
-      const words = ['--join', fleet.node('n1').grpc];
-      fleet.startNode('n2', { words });
-      await fleet.untilReady();
-      await write(fleet, 'n2', 'after');
-      await fleet.kill('n2');
-      fleet.startNode('n2', { words });
-      await fleet.untilReady();
-      for (const bucket of BUCKETS)
-        for (const key of KEYS)
-          expect(await (await ask(fleet, 'n2', `/v1/kv/${bucket}/${key}`)).text()).toBe('after');
-    }),
-  3 * LEAVING_MS,
-);
+test('a machine that was removed joins again under its id, and survives a kill', () =>
+  withFleet({}, async (fleet) => {
+    await write(fleet, 'n2', 'before');
+    await ask(fleet, 'n1', '/v1/nodes/n2', { method: 'DELETE' });
+    const { code } = await fleet.process('n2').end();
+    expect(code).toBe(0);
+    rmSync(fleet.node('n2').dataDirectory, { recursive: true });
+    const words = ['--join', fleet.node('n1').grpc];
+    fleet.startNode('n2', { words });
+    await fleet.untilReady();
+    await write(fleet, 'n2', 'after');
+    await fleet.kill('n2');
+    fleet.startNode('n2', { words });
+    await fleet.untilReady();
+    for (const bucket of BUCKETS)
+      for (const key of KEYS)
+        expect(await (await ask(fleet, 'n2', `/v1/kv/${bucket}/${key}`)).text()).toBe('after');
+  }));

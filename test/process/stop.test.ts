@@ -50,9 +50,7 @@ describe('a start that is interrupted', () => {
   });
 });
 
-test('SIGTERM to one node after the other, then to all at once, ends each cleanly and loses nothing', {
-  timeout: 2 * 120_000,
-}, async () => {
+test('SIGTERM to one node after the other, then to all at once, ends each cleanly and loses nothing', async () => {
   await withFleet({}, async (fleet) => {
     const load = await RecordedLoad.start(fleet, 'restarts');
     const restart = async (ids: readonly string[]): Promise<void> => {

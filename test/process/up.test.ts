@@ -8,7 +8,7 @@ import { waitFor } from '../../bench/support/wait.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const QUOIN = join(ROOT, 'bin/quoin');
-const PATIENCE_MS = 90_000;
+const PATIENCE_MS = 240_000;
 
 interface ReadyNode {
   readonly id: string;

@@ -204,9 +204,7 @@ async function checkClients(): Promise<void> {
   await clients.check();
 }
 
-test('a cluster is updated, goes back, and is updated for good: no call fails, no answer is wrong, and no write is lost', {
-  timeout: 3 * 120_000,
-}, async () => {
+test('a cluster is updated, goes back, and is updated for good: no call fails, no answer is wrong, and no write is lost', async () => {
   await updateTwoNodes();
   await killOneAndGoBack();
   await updateAllNodes();

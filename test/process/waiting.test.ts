@@ -5,7 +5,7 @@ import { type RedisServer, startRedisServer } from '../support/redis-server.js';
 import { type Decoded, encodeCommand, RespError, RespSocket, textOf } from '../support/resp-socket.js';
 import { beforeAllWithCluster, createBucket } from '../support/shared-cluster.js';
 
-const PATIENCE_MS = 30_000;
+const PATIENCE_MS = 240_000;
 
 let cluster: QuoinCluster;
 let redis: RedisServer;

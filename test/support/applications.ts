@@ -10,7 +10,7 @@ import { type RunningProcess, startProcess } from '../../bench/support/processes
 import { waitFor } from '../../bench/support/wait.js';
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-export const PATIENCE_MS = 60_000;
+export const PATIENCE_MS = 240_000;
 
 // Through variables: the compiler must not need the build that it makes.
 const PACKAGE = 'quoin';

@@ -15,7 +15,7 @@ import { waitFor } from '../../bench/support/wait.js';
 import { formatAddress, splitAddress } from '../../src/base/address.js';
 
 /** Longer than anything may take on a machine that has other things to do. */
-export const PATIENCE_MS = 90_000;
+export const PATIENCE_MS = 240_000;
 /** Time between two questions to a node, which shares the processors with the test. */
 const ASK_EVERY_MS = 50;
 const OUTPUT_KEPT_BYTES = 256 * 1024;

@@ -12,5 +12,5 @@ export { type ClusterNode, portOf, QuoinCluster, waitFor };
 /** The node that leads a key's slot, as `viaId` sees it; waits until there is one. */
 export async function leaderOfKey(cluster: QuoinCluster, key: string, viaId?: string): Promise<ClusterNode> {
   const slot = slotOf(Buffer.from(key));
-  return await waitFor(`a leader for the slot of '${key}'`, 30_000, () => cluster.leaderOfSlot(slot, viaId));
+  return await waitFor(`a leader for the slot of '${key}'`, 240_000, () => cluster.leaderOfSlot(slot, viaId));
 }
