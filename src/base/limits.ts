@@ -258,6 +258,16 @@ export const LIMITS = {
   maxPostedReplyBytes: 100 * MIB,
   /** Operations in one list posted over HTTP: they become one command of the log. */
   maxPostedOperations: 10_000,
+  /** Keys whose type, size and TTL one HTTP request asks for: each costs three reads. */
+  maxDescribedKeys: 1000,
+  /** Elements in one page of a collection over HTTP: the node reads their whole values before it truncates them. */
+  maxListedElements: 200,
+  /** Commands in one request of the dashboard's console: each reply may become 64 kB of text or more. */
+  maxConsoleCommands: 100,
+  /** The body of such a request, which a person types or pastes. */
+  maxConsoleRequestBytes: 1 * MIB,
+  /** A blocking command of the console returns nil after this time, so that `BLPOP key 0` does not hold the page. */
+  maxConsoleBlockMs: 10_000,
   /** Tokens in the queue of one lock: each command on the lock reads them all. */
   maxLockQueue: 1000,
   /** Locks that a node gives back when the process behind a connection ends; past it they are given back when their leases end. */

@@ -235,6 +235,7 @@ export async function serveNode(
       places,
       security,
       warnings,
+      resp,
       origins: { ...NO_FOREIGN_PAGES, ...configuration.security },
     });
     doors.push(http);

@@ -375,6 +375,18 @@ export class EngineHost {
     return bytes;
   }
 
+  /** Returns the bytes of keys and values by bucket id, including the elements of collections. */
+  bucketBytes(): ReadonlyMap<number, number> {
+    const sizes = new Map<number, number>();
+    for (const [name, engine] of this.#engines) {
+      const tableId = bucketOfTable(name);
+      if (tableId === undefined) continue;
+      const bucketId = ownerIdOf(tableId);
+      sizes.set(bucketId, (sizes.get(bucketId) ?? 0) + engine.dataBytes());
+    }
+    return sizes;
+  }
+
   /** Bytes of keys and values in each slot, over all buckets that `isCounted` selects. */
   slotBytes(isCounted: (bucketId: number) => boolean): Float64Array {
     const sizes = new Float64Array(SLOT_COUNT);

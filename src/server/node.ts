@@ -219,6 +219,10 @@ export class Node implements NodeServer {
     };
   }
 
+  bucketBytes(): ReadonlyMap<number, number> {
+    return this.#resources.engines.bucketBytes();
+  }
+
   clusterTimeMs(): number {
     return this.#life.clusterTimeMs();
   }

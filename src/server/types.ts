@@ -163,6 +163,8 @@ export interface NodeServer {
   ): { readonly group: number; readonly leader: NodeId | undefined };
   groupStatus(): GroupStatus[];
   counters(): NodeCounters;
+  /** Returns the bytes of keys and values that this node stores, by bucket id. */
+  bucketBytes(): ReadonlyMap<number, number>;
   /** Returns undefined until the cluster is known. */
   eventualStatistics(): EventualStatistics | undefined;
   /** Returns cluster time, which the versions in eventual buckets contain, in milliseconds since 1970. */

@@ -138,6 +138,7 @@ export function exampleRates({ nodes: count, down = [] }: ExampleOptions, nowMs:
         ...{
           startedAtMs: nowMs - 86_400_000 * (3 + (index % 4)),
           memoryBytes,
+          rssBytes: memoryBytes + 120 * 1024 ** 2,
           connections: 40 + (index % 7),
         },
         dataBytes: 2.4 * 1024 ** 3,

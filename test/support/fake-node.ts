@@ -596,6 +596,10 @@ export class FakeNode implements NodeServer {
     });
   }
 
+  bucketBytes(): ReadonlyMap<number, number> {
+    return new Map();
+  }
+
   counters(): NodeCounters {
     return {
       startedAtMs: this.#startedAtMs,

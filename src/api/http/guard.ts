@@ -1,7 +1,9 @@
 /** Checks the caller of each HTTP request, before its route runs and before its body is read. */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { rightTo } from '../../access/commands.js';
 import { formatAddress, splitAddress } from '../../base/address.js';
 import { invariant } from '../../base/errors.js';
+import { ONE_KEY } from '../../store/shapes.js';
 import { type Caller, checkRights, type OperationNeed } from '../access/access-control.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION, isAudited } from '../access/needs.js';
 import type { ConnectionPlaces } from '../connection-places.js';
@@ -33,6 +35,15 @@ function placeOf(route: Route, request: FastifyRequest): Omit<OperationNeed, 'ri
 export function callerOf({ caller }: FastifyRequest): Caller {
   invariant(caller !== undefined, 'the caller of a request is unknown');
   return caller;
+}
+
+/** Returns whether the caller may run a command, for routes that leave out what it may not see. A denial is not recorded in ACL LOG. */
+export function isAllowed(request: FastifyRequest, command: string, bucket?: string, key?: Buffer): boolean {
+  const { account } = callerOf(request);
+  const right = rightTo(command);
+  invariant(right !== undefined, `the right ${command} does not exist`);
+  const args = key === undefined ? [] : [key];
+  return !account.isRemoved && account.rights.denial({ right, bucket, shape: ONE_KEY, args }) === undefined;
 }
 
 /** Adds the hooks that check requests. They run before the hooks of routes. */

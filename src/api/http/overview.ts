@@ -5,6 +5,8 @@
 import { asList, asObject, type JsonObject } from '../../base/json-values.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { KEPT_STEPS, STEP_MS } from '../../server/rates/rate-history.js';
+import { quoteBytes } from '../quoted-bytes.js';
+import type { SlowCommand, SlowCommands } from '../status/key-details.js';
 import { remarksIn } from '../status/remarks.js';
 import { statusFrom } from '../status/summary.js';
 import { verdictOf } from '../status/verdict.js';
@@ -17,7 +19,13 @@ const SHARED_MS = 900;
 /** By then the other nodes, too, have seen the end of a step. */
 const SETTLED_MS = 100;
 
-type Question = { readonly about: 'status' } | { readonly about: 'rates'; readonly from: number };
+/** Slow commands that a node reports, and that the cluster's list keeps. */
+const MAX_SLOW_COMMANDS = 128;
+
+/** A node of an older release answers a subject that it does not know with an empty object. */
+type Question =
+  | { readonly about: 'status' | 'bucketBytes' | 'slowLog' }
+  | { readonly about: 'rates'; readonly from: number };
 
 interface SharedAnswer {
   readonly askedAtMs: number;
@@ -64,6 +72,7 @@ function ratesOf({ node }: HttpGateway, from: number): JsonObject {
       version: node.version,
       startedAtMs,
       memoryBytes,
+      rssBytes: process.memoryUsage.rss(),
       dataBytes,
       disk: node.disk(),
       connections: resp.openConnections + http.openConnections + grpc.openConnections,
@@ -71,9 +80,29 @@ function ratesOf({ node }: HttpGateway, from: number): JsonObject {
   };
 }
 
+function formatArgument(arg: Buffer): string {
+  const quoted = quoteBytes(arg);
+  return /^"[^\s\\']+"$/.test(quoted) ? quoted.slice(1, -1) : quoted;
+}
+
+function listSlowCommands({ node, resp }: HttpGateway): SlowCommand[] {
+  return (resp?.slowLog.latest(MAX_SLOW_COMMANDS) ?? []).map((entry) => ({
+    node: node.id,
+    id: entry.id,
+    atMs: entry.wallMs,
+    durationMs: entry.durationMicros / 1000,
+    command: entry.words.map(formatArgument).join(' '),
+    client: entry.address,
+    clientName: entry.clientName.slice(0, 128),
+  }));
+}
+
 /** What this node answers to another one that shows the cluster. */
 function reportOf(gateway: HttpGateway, question: JsonObject): JsonObject {
   if (question.about === 'status') return ownPartOf(gateway);
+  if (question.about === 'bucketBytes')
+    return { bucketBytes: Object.fromEntries(gateway.node.bucketBytes()) };
+  if (question.about === 'slowLog') return { slowLog: listSlowCommands(gateway) };
   return question.about === 'rates' ? ratesOf(gateway, Number(question.from)) : {};
 }
 
@@ -98,6 +127,33 @@ export class ClusterOverview {
     const end = Math.floor((nowMs - SETTLED_MS) / STEP_MS);
     const from = Math.max(end - KEPT_STEPS + 1, Math.floor(afterMs / STEP_MS));
     return this.#share(`rates ${from}`, () => this.#gatherRates(from, end));
+  }
+
+  /** Returns the bytes of keys and values by bucket id, summed over the nodes that report them. */
+  bucketBytes(): Promise<JsonObject> {
+    return this.#share('bucketBytes', async () => {
+      const sums: Record<string, number> = {};
+      for (const { bucketBytes } of (await this.#ask({ about: 'bucketBytes' })).values())
+        for (const [id, bytes] of Object.entries(asObject(bucketBytes)))
+          sums[id] = (sums[id] ?? 0) + Number(bytes);
+      return sums;
+    });
+  }
+
+  /** Merges the slow logs of all nodes. */
+  slowLog(): Promise<JsonObject> {
+    return this.#share('slowLog', async () => {
+      const { node, resp } = this.#gateway;
+      const reports = await this.#ask({ about: 'slowLog' });
+      const commands = [...reports.values()].flatMap(({ slowLog }) => asList(slowLog) as SlowCommand[]);
+      return {
+        commands: commands.sort((left, right) => right.atMs - left.atMs).slice(0, MAX_SLOW_COMMANDS),
+        thresholdMs: (resp?.slowLog.thresholdMicros ?? -1000) / 1000,
+        missingNodes: (node.map()?.nodes ?? [])
+          .map(({ id }) => id)
+          .filter((id) => reports.get(id)?.slowLog === undefined),
+      } satisfies SlowCommands;
+    });
   }
 
   #share(name: string, gather: () => Promise<JsonObject>): Promise<JsonObject> {

@@ -6,6 +6,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ConnectionSecurity } from '../../base/connection-security.js';
 import { checkNeed } from '../access/needs.js';
 import type { Gateway } from '../gateway.js';
+import type { RunningRespServer } from '../resp/server.js';
 import type { BodyReader } from './body.js';
 import { isHoldingBody } from './listener.js';
 import type { LoopUse } from './loop-use.js';
@@ -54,6 +55,8 @@ export interface HttpGateway extends Gateway {
   readonly warnings: () => readonly string[];
   /** Aborted when the server closes: streams without an end stop then. */
   readonly closing: AbortSignal;
+  /** The node's Redis-protocol server, for the console and the slow log. */
+  readonly resp?: Pick<RunningRespServer, 'run' | 'slowLog'> | undefined;
   /** Undefined: connections are not encrypted. */
   readonly security?: Pick<ConnectionSecurity, 'expiresAtMs'> | undefined;
 }
@@ -105,6 +108,8 @@ export interface Route {
   /** A GET that changes something: web pages of other origins may not send it, and there is no HEAD. */
   readonly isChange?: boolean;
   readonly hasNoHead?: boolean;
+  /** How a route on keys counts in the rates of requests. Default: a GET is a read, and any other method is a write. */
+  readonly countsAs?: 'read' | 'nothing';
   /** Its key is in the query and belongs to the default bucket. */
   readonly hasKeyInQuery?: boolean;
   /** True: unknown parameters are ignored, since probes may add their own. */

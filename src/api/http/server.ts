@@ -48,6 +48,8 @@ export interface HttpServerOptions extends ListenerOptions {
   readonly warnings?: () => readonly string[];
   /** Web pages that may use this node. Default: only its own. */
   readonly origins?: OriginRules;
+  /** Default: the node has no console and no slow log. */
+  readonly resp?: HttpGateway['resp'];
 }
 
 export interface HttpServer {
@@ -73,9 +75,9 @@ function countRequest(traffic: ServerTraffic, route: Route, { errorCode, elapsed
   if (route.tag === 'Node') return;
   if (errorCode !== undefined) traffic.fail(errorCode);
   // A watch lasts as long as its client wants.
-  if (route.tag !== 'Keys' || route === watchKeys) return;
-  if (route.method === 'GET' && route.isChange !== true) traffic.reads.add(elapsedTime);
-  else traffic.writes.add(elapsedTime);
+  if (route.tag !== 'Keys' || route === watchKeys || route.countsAs === 'nothing') return;
+  const isRead = route.countsAs === 'read' || (route.method === 'GET' && route.isChange !== true);
+  (isRead ? traffic.reads : traffic.writes).add(elapsedTime);
 }
 
 function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstance {
@@ -198,6 +200,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     loopUse: new LoopUse(options.node),
     warnings: options.warnings ?? (() => []),
     security: options.security,
+    resp: options.resp,
     metrics: createMetrics({ node: options.node, security: options.security }),
     access: options.access ?? new AccessControl(() => options.node.users()),
   };

@@ -14,9 +14,11 @@ import type { ConnectionPlaces } from '../connection-places.js';
 import { closeLingering } from '../lingering-close.js';
 import { createCommandTable } from './commands/index.js';
 import { ClientConnection } from './connection.js';
+import { type LocalRequest, runLocally } from './local-connection.js';
 import { MAX_CLIENTS, MAX_CLIENTS_OF_ADDRESS } from './messages.js';
 import { applyChangedRights } from './revocation.js';
 import { type RespLimits, ServerState } from './server-state.js';
+import type { SlowLog } from './slowlog.js';
 import { TurnLoop } from './turn-loop.js';
 
 /** How long connections may take to send their last replies when the server closes. */
@@ -60,6 +62,9 @@ export interface RunningRespServer {
   readonly address: string;
   /** Takes a connection that was accepted before the server started, with `SOCKET_OPTIONS`. */
   admit(accepted: Socket): void;
+  /** Runs commands for a user who has logged in over another protocol. */
+  run(request: LocalRequest): Promise<void>;
+  readonly slowLog: SlowLog;
   close(): Promise<void>;
 }
 
@@ -136,6 +141,10 @@ class RespServer {
     state.traffic.accept(socket);
   }
 
+  run(request: LocalRequest): Promise<void> {
+    return runLocally(this.state, this.#loop, this.#nextConnectionId++, request);
+  }
+
   /** Lets connections finish what they have read, then ends them. */
   async closeConnections(): Promise<void> {
     const { sessions, pause } = this.state;
@@ -178,6 +187,8 @@ export async function startRespServer(options: RespServerOptions): Promise<Runni
   return {
     address,
     admit: (accepted) => shared.receive(accepted, accept),
+    run: (request) => shared.run(request),
+    slowLog: shared.state.slowLog,
     async close(): Promise<void> {
       const closed = closeAll(servers);
       await shared.closeConnections();

@@ -27,7 +27,10 @@ export interface NodeFigures {
   readonly requests: number;
   readonly version?: string;
   readonly startedAtMs?: number;
+  /** The memory that the storage engines hold. */
   readonly memoryBytes?: number;
+  /** The resident memory of the whole process. Nodes of older releases do not report it. */
+  readonly rssBytes?: number;
   readonly dataBytes?: number;
   readonly connections?: number;
   readonly disk?: { readonly freeBytes?: number; readonly totalBytes?: number };
@@ -42,6 +45,15 @@ export interface BucketRates {
 export interface Rates extends RateSeries {
   readonly nodes: readonly NodeFigures[];
   readonly buckets: readonly BucketRates[];
+}
+
+/** Returns the number of leading steps from before the first node started, which charts leave out. */
+export function countStepsBeforeStart({ fromMs, stepMs, reads, writes, nodes }: Rates): number {
+  const startedAtMs = Math.min(...nodes.map((node) => node.startedAtMs ?? fromMs));
+  const steps = Math.max(0, Math.min(reads.length - 1, Math.floor((startedAtMs - fromMs) / stepMs)));
+  // A page that stayed open while the nodes restarted still has their earlier requests.
+  const firstBusy = reads.findIndex((count, step) => count + (writes[step] ?? 0) > 0);
+  return firstBusy < 0 ? steps : Math.min(steps, firstBusy);
 }
 
 const KEPT_MS = 3_600_000;

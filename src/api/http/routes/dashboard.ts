@@ -1,9 +1,13 @@
 /** The dashboard: a page that needs nothing but this node, and the figures that it shows. `quoin top` shows the same ones. */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../../base/errors.js';
 import { sourceUrl } from '../../../base/source-folder.js';
-import { ANY_USER, ANYBODY } from '../../access/needs.js';
+import { ANY_USER, ANYBODY, EACH_OPERATION } from '../../access/needs.js';
+import { submit } from '../../gateway.js';
+import type { BucketUsage } from '../../status/key-details.js';
+import { isAllowed } from '../guard.js';
 import { overviewOf } from '../overview.js';
 import { jsonAnswer, type Route } from '../route.js';
 import { about, COUNT, FLAG, listOf, named, objectOf, TEXT } from '../schemas.js';
@@ -141,4 +145,71 @@ export const getClusterRates: Route = {
     const afterMs = query.integer('after', { min: 0, max: Number.MAX_SAFE_INTEGER }, 0);
     return overviewOf(gateway).rates(afterMs);
   },
+};
+
+/** A bucket that has lost its quorum must not hold up the figures of the others. */
+const COUNT_TIMEOUT_MS = 3000;
+
+export const getBucketUsage: Route = {
+  method: 'GET',
+  path: '/v1/cluster/usage',
+  needs: EACH_OPERATION,
+  tag: 'Cluster',
+  summary: 'The keys and bytes of each bucket',
+  answers: {
+    200: jsonAnswer(
+      'A figure is absent when the user may not see it, or the bucket does not answer.',
+      objectOf({ buckets: listOf(objectOf({ name: TEXT, 'keys?': COUNT, 'dataBytes?': COUNT })) }),
+    ),
+  },
+  async handle({ gateway, request }) {
+    const buckets = gateway.node.map()?.buckets ?? [];
+    const timeout = delay(COUNT_TIMEOUT_MS, undefined, { ref: false });
+    const counting = buckets.map(async (bucket) =>
+      isAllowed(request, 'dbsize', bucket.name)
+        ? await Promise.race([submit(gateway, 'dbsize', bucket, []).catch(() => undefined), timeout])
+        : undefined,
+    );
+    const bytes = isAllowed(request, 'info') ? await overviewOf(gateway).bucketBytes() : undefined;
+    const counts = await Promise.all(counting);
+    return {
+      buckets: buckets.map(({ id, name }, index): BucketUsage => {
+        const keys = counts[index];
+        return {
+          name,
+          ...(typeof keys === 'number' && { keys }),
+          ...(bytes !== undefined && { dataBytes: Number(bytes[id] ?? 0) }),
+        };
+      }),
+    };
+  },
+};
+
+export const getSlowLog: Route = {
+  method: 'GET',
+  path: '/v1/cluster/slowlog',
+  needs: 'slowlog|get',
+  tag: 'Cluster',
+  summary: 'The latest slow Redis commands of all nodes',
+  answers: {
+    200: jsonAnswer(
+      'The newest command comes first.',
+      objectOf({
+        commands: listOf(
+          objectOf({
+            node: TEXT,
+            id: COUNT,
+            atMs: COUNT,
+            durationMs: { type: 'number' },
+            command: TEXT,
+            client: TEXT,
+            clientName: TEXT,
+          }),
+        ),
+        thresholdMs: { type: 'number' },
+        missingNodes: about(listOf(TEXT), 'Nodes that are down, or run an older release.'),
+      }),
+    ),
+  },
+  handle: ({ gateway }) => overviewOf(gateway).slowLog(),
 };

@@ -10,11 +10,14 @@ import { createBucket, dropBucket, getBucket, listBuckets, updateBucket } from '
 import { listChangedKeys } from './changed.js';
 import { getCluster, listNodes, removeNode, replaceNode } from './cluster.js';
 import { awaitCommand, runCommand } from './commands.js';
+import { runConsoleCommands } from './console.js';
 import { getCoordinator } from './coordinator.js';
-import { getClusterRates, getClusterStatus, getDashboard } from './dashboard.js';
+import { getBucketUsage, getClusterRates, getClusterStatus, getDashboard, getSlowLog } from './dashboard.js';
+import { changeElements, listElements } from './elements.js';
 import { listEntries } from './entries.js';
 import { confirmReplicationKey, getNextReplicationKey } from './foreign-replicas.js';
 import { getHealth, getMetrics, getReadiness } from './health.js';
+import { describeKeys } from './key-details.js';
 import { deleteKey, getKey, putKey } from './kv.js';
 import { raiseLevel } from './level.js';
 import { listKeys } from './listing.js';
@@ -52,6 +55,10 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   runOperations,
   runCommand,
   awaitCommand,
+  describeKeys,
+  listElements,
+  changeElements,
+  runConsoleCommands,
   watchKeys,
   takeLock,
   leaveLock,
@@ -66,6 +73,8 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   getCluster,
   getClusterStatus,
   getClusterRates,
+  getBucketUsage,
+  getSlowLog,
   getSlots,
   moveSlots,
   getMoveProgress,

@@ -1,0 +1,125 @@
+/**
+ * Reads a collection of any type page by page, with Redis's own commands. The dashboard's routes and the command line share it.
+ *
+ * Hashes, sets and streams continue at a cursor that concurrent writes do not disturb. Lists and sorted sets continue at an index, so a page
+ * skips or repeats elements when others are removed or inserted before it.
+ */
+import { QuoinError } from '../base/errors.js';
+import type { PlainReply } from '../base/plain-reply.js';
+
+export const COLLECTION_TYPES = ['hash', 'list', 'set', 'zset', 'stream'] as const;
+
+export type CollectionType = (typeof COLLECTION_TYPES)[number];
+
+export type Pair = readonly [name: Buffer, value: Buffer];
+
+export interface Element {
+  /** The field of a hash, the member of a set or sorted set, the index in a list, or the id of a stream entry. */
+  readonly name: Buffer;
+  /** The value in a hash or list, or the score in a sorted set. */
+  readonly value?: Buffer;
+  /** The fields of a stream entry. */
+  readonly fields?: readonly Pair[];
+}
+
+export interface ElementPage {
+  readonly elements: readonly Element[];
+  /** Undefined after the last page. */
+  readonly cursor: string | undefined;
+}
+
+export interface PageRequest {
+  readonly type: CollectionType;
+  readonly key: Buffer;
+  /** Undefined for the first page. */
+  readonly cursor: string | undefined;
+  readonly limit: number;
+  /** Sorted sets and streams begin with their last element. The other types ignore it. */
+  readonly isReverse?: boolean;
+}
+
+/** Runs a read-only command. `args` are the arguments after its name. */
+export type ReadCommand = (name: string, args: readonly Buffer[]) => Promise<PlainReply>;
+
+/** The command that counts the elements of each type. */
+export const LENGTH_COMMANDS: Readonly<Record<CollectionType, string>> = {
+  hash: 'hlen',
+  list: 'llen',
+  set: 'scard',
+  zset: 'zcard',
+  stream: 'xlen',
+};
+
+/** The command that reads a page of each type. A stream in reverse needs XREVRANGE. */
+export const PAGE_COMMANDS: Readonly<Record<CollectionType, string>> = {
+  hash: 'hscan',
+  list: 'lrange',
+  set: 'sscan',
+  zset: 'zrange',
+  stream: 'xrange',
+};
+
+export const isCollectionType = (type: unknown): type is CollectionType =>
+  COLLECTION_TYPES.some((known) => known === type);
+
+const unexpected = (): QuoinError =>
+  new QuoinError('PROTOCOL_ERROR', 'a page of elements has an unexpected shape');
+
+function toList(reply: PlainReply | undefined): readonly PlainReply[] {
+  if (!Array.isArray(reply)) throw unexpected();
+  return reply as readonly PlainReply[];
+}
+
+function toBytes(reply: PlainReply | undefined): Buffer {
+  if (!Buffer.isBuffer(reply)) throw unexpected();
+  return reply;
+}
+
+function toPairs(reply: PlainReply | undefined): Pair[] {
+  const items = toList(reply);
+  return Array.from({ length: items.length / 2 }, (_, index) => [
+    toBytes(items[2 * index]),
+    toBytes(items[2 * index + 1]),
+  ]);
+}
+
+const toElements = (reply: PlainReply | undefined): Element[] =>
+  toPairs(reply).map(([name, value]) => ({ name, value }));
+
+function parseIndex(cursor = '0'): number {
+  if (!/^\d{1,15}$/.test(cursor))
+    throw new QuoinError('WRONG_ARGUMENTS', 'cursor must be one that a former page gave');
+  return Number(cursor);
+}
+
+/** A page may be short. Rejects with WRONG_TYPE when the key holds another type; a missing key has one empty page. */
+export async function readElementPage(run: ReadCommand, request: PageRequest): Promise<ElementPage> {
+  const { type, key, cursor, limit, isReverse = false } = request;
+  const name = type === 'stream' && isReverse ? 'XREVRANGE' : PAGE_COMMANDS[type].toUpperCase();
+  const read = (...args: readonly (string | number)[]): Promise<PlainReply> =>
+    run(name, [key, ...args.map((arg) => Buffer.from(String(arg)))]);
+
+  if (type === 'hash' || type === 'set') {
+    const [next, found] = toList(await read(parseIndex(cursor), 'COUNT', limit));
+    const elements =
+      type === 'hash' ? toElements(found) : toList(found).map((member) => ({ name: toBytes(member) }));
+    return { elements, cursor: String(next) === '0' ? undefined : toBytes(next).toString() };
+  }
+  if (type === 'stream') {
+    const [start, end] = isReverse ? ['+', '-'] : ['-', '+'];
+    const elements = toList(await read(cursor === undefined ? start : `(${cursor}`, end, 'COUNT', limit))
+      .map(toList)
+      .map(([id, fields]) => ({ name: toBytes(id), fields: toPairs(fields) }));
+    return { elements, cursor: elements.length < limit ? undefined : elements.at(-1)?.name.toString() };
+  }
+  const first = parseIndex(cursor);
+  const last = first + limit - 1;
+  const elements =
+    type === 'zset'
+      ? toElements(await read(first, last, ...(isReverse ? ['REV'] : []), 'WITHSCORES'))
+      : toList(await read(first, last)).map((value, offset) => ({
+          name: Buffer.from(String(first + offset)),
+          value: toBytes(value),
+        }));
+  return { elements, cursor: elements.length < limit ? undefined : String(last + 1) };
+}

@@ -1,0 +1,168 @@
+/**
+ * The elements of a collection for the dashboard. Unlike the reply of `POST /v1/commands/{bucket}`, a page has a bounded size, because long values
+ * are truncated. Its version lets a client change a list by index without hitting another element.
+ */
+import { QuoinError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { ErrorReply, isArrayReply } from '../../../store/reply.js';
+import { encodeTransaction } from '../../../store/transaction.js';
+import type { BucketDescription } from '../../../store/types.js';
+import { checkCommandRights, checkRights } from '../../access/access-control.js';
+import { EACH_OPERATION } from '../../access/needs.js';
+import { type CollectionCall, collectionCallOf, plainReplyOf } from '../../collection-call.js';
+import {
+  COLLECTION_TYPES,
+  type CollectionType,
+  type Element,
+  isCollectionType,
+  LENGTH_COMMANDS,
+  PAGE_COMMANDS,
+  readElementPage,
+} from '../../element-pages.js';
+import { bucketNamed, checkKey, errorOfReply, submit } from '../../gateway.js';
+import { truncateBytes } from '../../quoted-bytes.js';
+import type { ElementJson, ElementPageJson, Preview } from '../../status/key-details.js';
+import { callerOf } from '../guard.js';
+import { jsonBytes } from '../json.js';
+import { type HttpCall, jsonAnswer, type Route } from '../route.js';
+import { about, COUNT, FLAG, listOf, named, objectOf, oneOf, orNull, TEXT } from '../schemas.js';
+import { COMMANDS, parseCommands } from './console.js';
+
+const PREVIEW_BYTES = 1024;
+const PREVIEW_FIELDS = 32;
+
+function toPreview(bytes: Buffer): Preview {
+  return { start: jsonBytes(truncateBytes(bytes, PREVIEW_BYTES)), sizeBytes: bytes.length };
+}
+
+function toJson({ name, value, fields }: Element): ElementJson {
+  return {
+    name: jsonBytes(name),
+    ...(value !== undefined && { value: toPreview(value) }),
+    ...(fields !== undefined && {
+      fields: fields.slice(0, PREVIEW_FIELDS).map((pair) => [toPreview(pair[0]), toPreview(pair[1])]),
+      fieldCount: fields.length,
+    }),
+  };
+}
+
+/** Throws unless the command is valid and the caller may run it. */
+function checkCommand(
+  { gateway, request }: HttpCall,
+  bucket: BucketDescription,
+  words: readonly Buffer[],
+): CollectionCall {
+  const command = collectionCallOf(words, { bucket, token: undefined, limits: gateway });
+  checkCommandRights(gateway.access, callerOf(request), bucket.name, command);
+  return command;
+}
+
+/** Returns how many elements of average size fit into a page, so that the node does not read a hundred values of 100 MB at once. */
+async function estimatePageSize(
+  { gateway }: HttpCall,
+  bucket: BucketDescription,
+  key: Buffer,
+  type: CollectionType,
+): Promise<number> {
+  const [bytes, count] = await Promise.all([
+    submit(gateway, 'quoin.size', bucket, [key]),
+    submit(gateway, LENGTH_COMMANDS[type], bucket, [key]),
+  ]);
+  return Math.max(1, Math.floor((LIMITS.maxListedBytes * (Number(count) + 1)) / (Number(bytes) + 1)));
+}
+
+const PREVIEW = objectOf({ start: named('Bytes'), sizeBytes: COUNT });
+
+export const listElements: Route = {
+  method: 'GET',
+  path: '/v1/elements/:bucket',
+  needs: EACH_OPERATION,
+  tag: 'Keys',
+  summary: 'List the elements of a collection, page by page, with the start of each value',
+  query: {
+    'key!': TEXT,
+    'type!': oneOf(COLLECTION_TYPES),
+    limit: COUNT,
+    cursor: about(TEXT, 'From the page before. In a list or a sorted set it is an index.'),
+    reverse: about(FLAG, 'Begin with the last element of a sorted set or a stream.'),
+  },
+  answers: {
+    200: jsonAnswer(
+      'A page, which may be short.',
+      objectOf({
+        elements: listOf(
+          objectOf({
+            name: named('Bytes'),
+            'value?': PREVIEW,
+            'fields?': listOf(listOf(PREVIEW)),
+            'fieldCount?': COUNT,
+          }),
+        ),
+        cursor: orNull(TEXT),
+        version: TEXT,
+      }),
+    ),
+  },
+  async handle(call): Promise<ElementPageJson> {
+    const { gateway, path, query, request } = call;
+    const bucket = bucketNamed(gateway, path.bucket);
+    const key = checkKey(gateway, query.required('key'));
+    const type = query.required('type').toString();
+    if (!isCollectionType(type))
+      throw new QuoinError('WRONG_ARGUMENTS', `type must be one of ${COLLECTION_TYPES.join(', ')}`);
+    const wanted = query.integer('limit', { min: 1, max: LIMITS.maxListedElements }, 100);
+    checkRights(gateway.access, callerOf(request), { right: PAGE_COMMANDS[type], bucket: bucket.name, key });
+    const [version, fitting] = await Promise.all([
+      // The version is read before the page, so a write that depends on it fails if the page is any newer.
+      submit(gateway, 'quoin.version', bucket, [key]),
+      estimatePageSize(call, bucket, key, type),
+    ]);
+    const limit = Math.min(wanted, fitting);
+    const { elements, cursor } = await readElementPage(
+      async (name, args) => {
+        const { definition } = checkCommand(call, bucket, [Buffer.from(name), ...args]);
+        return plainReplyOf(await submit(gateway, definition.name, bucket, args));
+      },
+      { type, key, limit, cursor: query.text('cursor'), isReverse: query.flag('reverse') },
+    );
+    return { elements: elements.map(toJson), cursor: cursor ?? null, version: String(Number(version)) };
+  },
+};
+
+export const changeElements: Route = {
+  method: 'POST',
+  path: '/v1/elements/:bucket',
+  needs: EACH_OPERATION,
+  tag: 'Keys',
+  summary: 'Run commands on one collection in a transaction, if it has not changed',
+  query: { 'version!': about(TEXT, 'From a page of its elements.') },
+  body: COMMANDS,
+  maxBodyBytes: LIMITS.maxListedBytes,
+  answers: { 204: { description: 'Done.' } },
+  async handle(call) {
+    const { gateway, path, query, body, reply } = call;
+    const bucket = bucketNamed(gateway, path.bucket);
+    const text = query.required('version').toString();
+    const version = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
+    if (!Number.isSafeInteger(version))
+      throw new QuoinError('WRONG_ARGUMENTS', 'version must be one that a page gave');
+    const commands = parseCommands(body).map((words) => checkCommand(call, bucket, words));
+    const key = commands[0]?.key;
+    const isOnKey = ({ definition, key: other }: CollectionCall): boolean =>
+      definition.keysOf === undefined && definition.lastKey === 1 && key?.equals(other) === true;
+    if (key === undefined || !commands.every(isOnKey))
+      throw new QuoinError('WRONG_ARGUMENTS', 'the commands must all have the same single key');
+    const args = encodeTransaction(
+      key,
+      [{ bucketId: bucket.id, key, version }],
+      commands.map(({ definition, args: words }) => ({ bucketId: bucket.id, definition, args: words })),
+      undefined,
+    );
+    const replies = await submit(gateway, 'quoin.exec', bucket, args);
+    if (!isArrayReply(replies))
+      throw new QuoinError('CONDITION_FAILED', `the key is not at version ${version}; nothing was done`);
+    const failure = replies.find((one) => one instanceof ErrorReply);
+    if (failure !== undefined) throw errorOfReply(failure);
+    return reply.code(204).send();
+  },
+};

@@ -1,0 +1,81 @@
+/** The type, size and TTL of many keys at once, without their values. */
+import { QuoinError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { type Reply, SimpleString } from '../../../store/reply.js';
+import type { BucketDescription } from '../../../store/types.js';
+import { EACH_OPERATION } from '../../access/needs.js';
+import { isCollectionType, LENGTH_COMMANDS } from '../../element-pages.js';
+import { bucketNamed, checkKey, submit } from '../../gateway.js';
+import type { KeyDetails } from '../../status/key-details.js';
+import { isAllowed } from '../guard.js';
+import { jsonList } from '../json.js';
+import { bytesOf } from '../operation.js';
+import { type HttpCall, json, jsonAnswer, type Route } from '../route.js';
+import { about, COUNT, listOf, named, objectOf, orNull, TEXT } from '../schemas.js';
+
+async function describeKey(
+  { gateway, request }: HttpCall,
+  bucket: BucketDescription,
+  key: Buffer,
+): Promise<KeyDetails> {
+  const read = async (right: string, command = right): Promise<Reply | undefined> => {
+    if (!isAllowed(request, right, bucket.name, key)) return undefined;
+    try {
+      return await submit(gateway, command, bucket, [key]);
+    } catch (error) {
+      // Another client has replaced the key since its type was read.
+      if (error instanceof QuoinError && error.code === 'WRONG_TYPE') return undefined;
+      throw error;
+    }
+  };
+  const [typeReply, ttlMs] = await Promise.all([read('type'), read('pttl')]);
+  const type = typeReply instanceof SimpleString ? typeReply.text : undefined;
+  if (type === 'none') return { type };
+  let size: Reply | undefined;
+  // Unlike STRLEN, `quoin.size` does not count as a use of the key in buckets that evict.
+  if (type === 'string') size = await read('strlen', 'quoin.size');
+  else if (isCollectionType(type)) size = await read(LENGTH_COMMANDS[type]);
+  return {
+    ...(type !== undefined && { type }),
+    ...(typeof size === 'number' && { size }),
+    ...(typeof ttlMs === 'number' && { ttlMs: ttlMs < 0 ? null : ttlMs }),
+  };
+}
+
+export const describeKeys: Route = {
+  method: 'POST',
+  path: '/v1/describe/:bucket',
+  needs: EACH_OPERATION,
+  tag: 'Keys',
+  countsAs: 'read',
+  summary: 'Get the type, size and time to live of keys',
+  query: {},
+  body: json(listOf(named('Bytes'))),
+  maxBodyBytes: LIMITS.maxListedBytes,
+  answers: {
+    200: jsonAnswer(
+      'One object for each key, in order. It lacks what the user may not read.',
+      objectOf({
+        keys: listOf(
+          objectOf({
+            'type?': about(TEXT, 'As TYPE names it: `none` when the key does not exist.'),
+            'size?': about(COUNT, 'The bytes of a string, or the elements of a collection.'),
+            'ttlMs?': about(orNull(COUNT), 'Null when the key does not expire.'),
+          }),
+        ),
+      }),
+    ),
+  },
+  async handle(call) {
+    const { gateway, path, body } = call;
+    const bucket = bucketNamed(gateway, path.bucket);
+    const items = jsonList(body);
+    if (items.length > LIMITS.maxDescribedKeys)
+      throw new QuoinError(
+        'REQUEST_TOO_LARGE',
+        `a request describes at most ${LIMITS.maxDescribedKeys} keys`,
+      );
+    const keys = items.map((item, index) => checkKey(gateway, bytesOf(item, `[${index}]`)));
+    return { keys: await Promise.all(keys.map((key) => describeKey(call, bucket, key))) };
+  },
+};

@@ -1,0 +1,28 @@
+/** A real cluster of one node in the test's own process, for tests that need what `FakeNode` lacks, such as collections. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
+import { waitFor } from '../../bench/support/wait.js';
+import { type ServedNode, serveNode } from '../../src/embed/serve.js';
+import { parseConfiguration } from '../../src/server/configuration/index.js';
+
+const READY_MS = 120_000;
+
+export async function startSingleNode(): Promise<ServedNode> {
+  const directory = await mkdtemp(join(tmpdir(), 'quoin-single-'));
+  const port = await freeBasePort(quoinPortOffsets(1));
+  const configuration = {
+    node: { id: 'n1', dataDir: directory },
+    listen: { resp: `127.0.0.1:${port}`, http: `127.0.0.1:${port + 1000}`, grpc: `127.0.0.1:${port + 2000}` },
+  };
+  const served = await serveNode(parseConfiguration(JSON.stringify(configuration), 'test'));
+  await waitFor('the node to be ready', READY_MS, () => served.node.ready() || undefined);
+  return {
+    ...served,
+    async stop() {
+      await served.stop();
+      await rm(directory, { recursive: true, force: true });
+    },
+  };
+}
