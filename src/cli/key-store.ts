@@ -1,4 +1,5 @@
 /** The operations that commands on keys need from a bucket, independent of the protocol. */
+import type { PlainReply } from '../base/plain-reply.js';
 import type { EntriesOptions, KeyedEntry } from '../client/bucket.js';
 import type { Change, WatchOptions } from '../client/changes.js';
 import type { KeyBucket } from '../client/key-bucket.js';
@@ -15,6 +16,8 @@ export interface KeyStore {
   scanBytes(options: { readonly prefix: Buffer }): AsyncIterable<Buffer>;
   entries(options: EntriesOptions): AsyncIterable<KeyedEntry>;
   watch(options: WatchOptions): AsyncIterable<Change>;
+  /** Runs a read-only command on the collection whose key is the first argument. */
+  readCollection(name: string, args: readonly Buffer[]): Promise<PlainReply>;
 }
 
 export function keyStoreOver(bucket: KeyBucket): KeyStore {
@@ -24,6 +27,8 @@ export function keyStoreOver(bucket: KeyBucket): KeyStore {
     scanBytes: (options) => bucket.scanBytes(options),
     entries: (options) => bucket.entries(options),
     watch: (options) => bucket.watch(options),
+    readCollection: (name, args) =>
+      bucket.runCommand({ name, args, key: args[0]!, isWrite: false, isBulky: true }, undefined),
     async put(key, value, ttlMs, condition) {
       const expiry = ttlMs === undefined ? {} : { ttlMs };
       if (condition === 'absent')

@@ -4,8 +4,9 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { Command } from 'commander';
+import { quoteBytes } from '../api/quoted-bytes.js';
 import { QuoinError } from '../base/errors.js';
-import { isVisibleLine, visibleLine } from '../base/visible-text.js';
+import { isVisibleLine } from '../base/visible-text.js';
 
 export interface KeyOptions {
   readonly base64?: boolean;
@@ -39,11 +40,5 @@ export function jsonValue(bytes: Buffer): string | { readonly base64: string } {
 /** Returns a key for a line of its own: unchanged, or quoted when it would break the line. */
 export function keyLine(key: Buffer, { base64 }: KeyOptions): string | Buffer {
   if (base64 === true) return key.toString('base64');
-  if (isUtf8(key)) {
-    const text = key.toString('utf8');
-    return isVisibleLine(text) ? key : visibleLine(JSON.stringify(text));
-  }
-  if (!key.some((byte) => byte < 0x20 || byte === 0x7f)) return key;
-  const text = key.toString('latin1').replace(/["\\]/g, '\\$&');
-  return `"${text.replace(/[^ -~]/g, (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`)}"`;
+  return isVisibleLine(key.toString('utf8')) ? key : quoteBytes(key);
 }

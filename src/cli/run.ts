@@ -10,45 +10,73 @@ import { packageVersion } from './version.js';
 
 type AddCommand = (program: Command, context: CliContext) => void;
 
-/** In the order of the overview. */
-const COMMANDS: ReadonlyMap<string, () => Promise<AddCommand>> = new Map([
-  ['up', async () => (await import('./commands/up.js')).addUpCommand],
-  ['ps', async () => (await import('./commands/ps.js')).addPsCommand],
-  ['logs', async () => (await import('./commands/logs.js')).addLogsCommand],
-  ['restart', async () => (await import('./commands/restart.js')).addRestartCommand],
-  ['stop', async () => (await import('./commands/stop.js')).addStopCommand],
-  ['start', async () => (await import('./commands/start.js')).addStartCommand],
-  ['init', async () => (await import('./commands/init.js')).addInitCommand],
-  ['config', async () => (await import('./commands/config.js')).addConfigCommand],
-  ['get', async () => (await import('./commands/get.js')).addGetCommand],
-  ['put', async () => (await import('./commands/put.js')).addPutCommand],
-  ['del', async () => (await import('./commands/del.js')).addDelCommand],
-  ['scan', async () => (await import('./commands/scan.js')).addScanCommand],
-  ['watch', async () => (await import('./commands/watch.js')).addWatchCommand],
-  ['bucket', async () => (await import('./commands/bucket.js')).addBucketCommand],
-  ['user', async () => (await import('./commands/user.js')).addUserCommand],
-  ['cluster', async () => (await import('./commands/cluster.js')).addClusterCommand],
-  ['top', async () => (await import('./commands/top.js')).addTopCommand],
-  ['backup', async () => (await import('./commands/backup.js')).addBackupCommand],
-  ['archive', async () => (await import('./commands/archive.js')).addArchiveCommand],
-  ['restore', async () => (await import('./commands/restore.js')).addRestoreCommand],
-  ['verify', async () => (await import('./commands/verify.js')).addVerifyCommand],
-  ['proxy', async () => (await import('./commands/proxy.js')).addProxyCommand],
-  ['faults', async () => (await import('./commands/faults.js')).addFaultsCommand],
-  ['supervisor', async () => (await import('./commands/supervisor.js')).addSupervisorCommand],
-  ['completion', async () => (await import('./commands/completion.js')).addCompletionCommand],
-  ['sim', async () => (await import('./commands/sim.js')).addSimCommand],
-  ['bench', async () => (await import('./commands/bench.js')).addBenchCommand],
-]);
+type LoadCommand = () => Promise<AddCommand>;
+
+/** The commands under their headings, in the order of the overview. */
+const SECTIONS: Readonly<Record<string, Readonly<Record<string, LoadCommand>>>> = {
+  'A cluster on this machine:': {
+    up: async () => (await import('./commands/up.js')).addUpCommand,
+    ps: async () => (await import('./commands/ps.js')).addPsCommand,
+    logs: async () => (await import('./commands/logs.js')).addLogsCommand,
+    restart: async () => (await import('./commands/restart.js')).addRestartCommand,
+    stop: async () => (await import('./commands/stop.js')).addStopCommand,
+  },
+  'Keys:': {
+    get: async () => (await import('./commands/get.js')).addGetCommand,
+    put: async () => (await import('./commands/put.js')).addPutCommand,
+    del: async () => (await import('./commands/del.js')).addDelCommand,
+    scan: async () => (await import('./commands/scan.js')).addScanCommand,
+    watch: async () => (await import('./commands/watch.js')).addWatchCommand,
+  },
+  'A node in production:': {
+    init: async () => (await import('./commands/init.js')).addInitCommand,
+    start: async () => (await import('./commands/start.js')).addStartCommand,
+    config: async () => (await import('./commands/config.js')).addConfigCommand,
+    proxy: async () => (await import('./commands/proxy.js')).addProxyCommand,
+  },
+  'Administration:': {
+    cluster: async () => (await import('./commands/cluster.js')).addClusterCommand,
+    top: async () => (await import('./commands/top.js')).addTopCommand,
+    bucket: async () => (await import('./commands/bucket.js')).addBucketCommand,
+    user: async () => (await import('./commands/user.js')).addUserCommand,
+  },
+  'Backups:': {
+    backup: async () => (await import('./commands/backup.js')).addBackupCommand,
+    archive: async () => (await import('./commands/archive.js')).addArchiveCommand,
+    restore: async () => (await import('./commands/restore.js')).addRestoreCommand,
+    verify: async () => (await import('./commands/verify.js')).addVerifyCommand,
+  },
+  'Testing and measuring:': {
+    bench: async () => (await import('./commands/bench.js')).addBenchCommand,
+    sim: async () => (await import('./commands/sim.js')).addSimCommand,
+    faults: async () => (await import('./commands/faults.js')).addFaultsCommand,
+    supervisor: async () => (await import('./commands/supervisor.js')).addSupervisorCommand,
+  },
+  'Shell:': {
+    completion: async () => (await import('./commands/completion.js')).addCompletionCommand,
+  },
+};
+
+const COMMANDS = Object.entries(SECTIONS).flatMap(([heading, commands]) =>
+  Object.entries(commands).map(([name, load]) => ({ heading, name, load })),
+);
 
 /** Commands that have subcommands. */
 const GROUPS: ReadonlySet<string> = new Set(['config', 'bucket', 'user', 'cluster']);
 
 /** Loads only the requested command. For the overview and for an unknown name, all commands are loaded. */
-async function commandsFor(argv: readonly string[]): Promise<readonly AddCommand[]> {
-  if (argv[0] === '--version' || argv[0] === '-V') return [];
-  const wanted = COMMANDS.get(argv[0] ?? '');
-  return await Promise.all(wanted === undefined ? [...COMMANDS.values()].map((load) => load()) : [wanted()]);
+async function addCommands(program: Command, context: CliContext, argv: readonly string[]): Promise<void> {
+  if (argv[0] === '--version' || argv[0] === '-V') return;
+  const wanted = COMMANDS.find(({ name }) => name === argv[0]);
+  const loaded = await Promise.all(
+    (wanted === undefined ? COMMANDS : [wanted]).map(async ({ heading, load }) => ({
+      heading,
+      add: await load(),
+    })),
+  );
+  for (const { heading, add } of loaded) add(program.commandsGroup(heading), context);
+  // An explicit help command joins the last section; the implicit one would get a heading of its own.
+  program.helpCommand(true);
 }
 
 const OVERVIEW = `
@@ -77,7 +105,7 @@ async function createProgram(context: CliContext, argv: readonly string[]): Prom
       // The exception contains the message, which is printed once, in the same form as all errors.
       outputError: () => undefined,
     });
-  for (const add of await commandsFor(argv)) add(program, context);
+  await addCommands(program, context, argv);
   return program;
 }
 

@@ -1,5 +1,7 @@
 /** A bucket over the Redis protocol, as the command line needs it when it reaches no HTTP server. */
 import { QuoinError } from '../base/errors.js';
+import type { PlainReply } from '../base/plain-reply.js';
+import { replyOfResp } from './collections/command-call.js';
 import type { Commands } from './commands.js';
 import type { NodeAddress } from './node-choice.js';
 import type { RespValue } from './resp-reader.js';
@@ -29,6 +31,10 @@ export class RespBucket {
     if (value === null) return undefined;
     if (!Buffer.isBuffer(value)) throw unexpected('GET');
     return value;
+  }
+
+  async readCollection(name: string, args: readonly Buffer[]): Promise<PlainReply> {
+    return replyOfResp(await this.#commands.read(name, ...args));
   }
 
   /** False when the condition does not hold. `ttlMs`: undefined for the bucket's own. */

@@ -59,6 +59,13 @@ describe('the command line', () => {
     expect([version.code, version.out]).toEqual([0, `${expected}\n`]);
   });
 
+  test('groups its commands under headings', async () => {
+    const { out } = await quoin(['--help']);
+    expect(out).toMatch(/\nKeys:\n {2}get /);
+    expect(out).toMatch(/\nBackups:\n {2}backup /);
+    expect(out).not.toContain('\nCommands:');
+  });
+
   test('shows its help when called with nothing at all', async () => {
     const outcome = await quoin([]);
     expect(outcome.code).toBe(2);

@@ -32,6 +32,26 @@ test('the text is the same with and without colours', () => {
   expect(coloured.replace(/\u001b\[\d+m/g, '')).toBe(drawTop(figures, SIZE, PLAIN).join('\n'));
 });
 
+test('memory is that of the process, and the bars of a new cluster cover its lifetime', () => {
+  const figures = figuresOf({ nodes: 1 });
+  const { rates } = figures;
+  const requests = rates.reads.map((_, step, { length }) => (step < length - 12 ? 0 : 5));
+  const node = {
+    id: 'n1',
+    requests: 5,
+    startedAtMs: rates.toMs - 60_000,
+    memoryBytes: 16_384,
+    rssBytes: 235 * 2 ** 20,
+  };
+  const lines = drawTop(
+    { ...figures, rates: { ...rates, reads: requests, writes: requests, nodes: [node] } },
+    SIZE,
+    PLAIN,
+  );
+  expect(lines.join('\n')).toContain(`requests in the last 1 min\n${'█'.repeat(12)}\n`);
+  expect(lines.find((line) => line.startsWith('n1 '))).toContain('235 MB');
+});
+
 test('each bar is as high as the highest rate in its time', () => {
   expect(barsOf([0, 0, 0, 7, 3, 0], 3)).toBe('▁█▄');
   expect(barsOf([], 10)).toBe('');

@@ -1,7 +1,9 @@
 /** `quoin scan [PREFIX]` */
 import type { Command } from 'commander';
+import { visibleLine } from '../../base/visible-text.js';
+import { openListedCollection, writeCollectionJson } from '../collections.js';
 import { type ConnectionOptions, integerOption, withBucket, withKeyStore } from '../connection.js';
-import type { CliContext } from '../io.js';
+import type { CliContext, Output } from '../io.js';
 import type { KeyStore } from '../key-store.js';
 import { jsonValue, type KeyOptions, keyLine, keyOf, withKeys } from '../keys.js';
 
@@ -34,8 +36,15 @@ async function* find(bucket: KeyStore, prefix: Buffer, options: ScanOptions): As
     yield values ? { key, value, version } : { key };
 }
 
-function jsonOf({ key, value, version }: Found): unknown {
-  return value === undefined ? jsonValue(key) : { key: jsonValue(key), value: jsonValue(value), version };
+async function writeJson(output: Output, bucket: KeyStore, { key, value, version }: Found): Promise<void> {
+  const collection = value === undefined ? undefined : await openListedCollection(bucket, key, value);
+  if (collection !== undefined) {
+    await writeCollectionJson(output, { key: jsonValue(key), version }, collection);
+    return;
+  }
+  const json =
+    value === undefined ? jsonValue(key) : { key: jsonValue(key), value: jsonValue(value), version };
+  output.write(visibleLine(JSON.stringify(json)));
 }
 
 export function addScanCommand(program: Command, { io }: CliContext): void {
@@ -44,12 +53,15 @@ export function addScanCommand(program: Command, { io }: CliContext): void {
       'print the keys of a bucket, one on each line; those with line feeds are quoted. They are in no particular order, unless one of --values, --from, --to and --reverse is given',
     )
     .argument('[prefix]', 'only keys that start with this', '')
-    .option('--values', 'print each value behind its key and a tab')
+    .option('--values', 'print each value behind its key and a tab; of a collection its type and size')
     .option('--from <key>', 'begin with this key')
     .option('--to <key>', 'end before this key')
     .option('--reverse', 'begin with the last key')
     .option('--limit <count>', 'print at most this many keys', integerOption(1, 999_999_999))
-    .option('--json', 'print a JSON list')
+    .option(
+      '--json',
+      'print a JSON list; with --values it has the elements of collections, as get --json has',
+    )
     .addHelpText(
       'after',
       `
@@ -65,8 +77,10 @@ Examples:
         let printed = 0;
         if (json === true) io.stdout.write('[');
         for await (const found of find(bucket, prefix, options)) {
-          if (json === true) io.stdout.write((printed === 0 ? '' : ',') + JSON.stringify(jsonOf(found)));
-          else {
+          if (json === true) {
+            if (printed > 0) io.stdout.write(',');
+            await writeJson(io.stdout, bucket, found);
+          } else {
             io.stdout.write(keyLine(found.key, options));
             if (found.value !== undefined) {
               io.stdout.write('\t');

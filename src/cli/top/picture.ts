@@ -1,8 +1,8 @@
 /** Draws the figures of a cluster as lines of text that fit a terminal. */
-import { formatBytes, formatCount, formatMs } from '../../api/status/figures.js';
+import { formatAge, formatBytes, formatCount, formatMs } from '../../api/status/figures.js';
 import { nodeStateOf } from '../../api/status/node-state.js';
 import type { Backup, Overview } from '../../api/status/overview.js';
-import type { NodeFigures, Rates } from '../../api/status/rate-series.js';
+import { countStepsBeforeStart, type NodeFigures, type Rates } from '../../api/status/rate-series.js';
 import { visibleLine } from '../../base/visible-text.js';
 import type { TerminalSize } from '../io.js';
 import { formatTable } from '../table.js';
@@ -60,7 +60,8 @@ export function barsOf(rates: readonly number[], columns: number): string {
   }).join('');
 }
 
-function rateLines({ reads, writes, errors, readMs, writeMs }: Rates, columns: number): Line[] {
+function rateLines(rates: Rates, columns: number): Line[] {
+  const { reads, writes, errors, readMs, writeMs, stepMs } = rates;
   const failed = errors.at(-1) ?? 0;
   const [head = '', ...lines] = formatTable(
     ['', 'a second', 'median', '99th percentile'],
@@ -69,12 +70,13 @@ function rateLines({ reads, writes, errors, readMs, writeMs }: Rates, columns: n
       ['writes', formatCount(writes.at(-1)), formatMs(writeMs.p50.at(-1)), formatMs(writeMs.p99.at(-1))],
     ],
   ).split('\n');
-  const all = reads.map((count, index) => count + (writes[index] ?? 0));
+  const all = reads.map((count, index) => count + (writes[index] ?? 0)).slice(countStepsBeforeStart(rates));
+  const span = all.length < reads.length ? formatAge(all.length * stepMs) : 'hour';
   return [
     { text: head, mark: 'faint' },
     ...lines.map((text) => ({ text })),
     ...(failed > 0 ? [{ text: `${formatCount(failed)} requests a second fail`, mark: 'bad' } as const] : []),
-    { text: 'requests in the last hour', mark: 'faint' },
+    { text: `requests in the last ${span}`, mark: 'faint' },
     { text: barsOf(all, Math.min(columns, MOST_BARS)) },
     EMPTY,
   ];
@@ -100,7 +102,7 @@ function nodeLines(overview: Overview, rates: Rates | undefined, rows: number): 
       const known = phase === 'serving' ? figures.get(id) : undefined;
       return [
         ...[id, state, String(leads.length), formatCount(known?.requests), formatCount(known?.connections)],
-        ...[formatBytes(known?.dataBytes), formatBytes(known?.memoryBytes)],
+        ...[formatBytes(known?.dataBytes), formatBytes(known?.rssBytes)],
         formatBytes(known?.disk?.freeBytes),
       ];
     }),

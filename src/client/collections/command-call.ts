@@ -13,7 +13,7 @@ import type { CollectionCommand, CommandWords } from './command.js';
 /** What a word takes besides its bytes, so that a command of very many empty words counts as large, too. */
 const WORD_BYTES = 8;
 
-function replyOfResp(value: RespValue): PlainReply {
+export function replyOfResp(value: RespValue): PlainReply {
   if (Array.isArray(value)) return value.map(replyOfResp);
   if (value instanceof RespError) throw failureOf(value);
   if (typeof value === 'string') return Buffer.from(value);
