@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import type { BrowserContextOptions, Page, Route } from 'playwright-core';
 import { ROOT } from '../bench/support/checkout.js';
 import { launchBrowser } from '../test/support/browser.js';
+import { answerAboutData } from '../test/support/example-data.js';
 import { type ExampleOptions, exampleOverview, exampleRates } from '../test/support/example-overview.js';
 
 const PAGE = readFileSync(join(ROOT, 'dist/src/dashboard/page.html'));
@@ -14,8 +15,7 @@ const PAGE = readFileSync(join(ROOT, 'dist/src/dashboard/page.html'));
 const ADDRESS = 'http://10.0.0.1:8001/';
 const DESKTOP = { width: 1200, height: 800 };
 const PHONE = { width: 390, height: 844 };
-const KEYS = ['alice', 'bob', 'carol', 'dave', 'erin', 'frank', 'grace'].map((name) => `user:${name}`);
-const VALUE = JSON.stringify({ name: 'Carol', city: 'Lisbon', visits: 41 }, undefined, 2);
+const QUEUE = '#/keys/default?prefix=bull:mail:';
 
 interface Picture extends Partial<ExampleOptions> {
   readonly name: string;
@@ -27,15 +27,16 @@ interface Picture extends Partial<ExampleOptions> {
   readonly act?: (page: Page) => Promise<unknown>;
 }
 
-const openKey = (page: Page): Promise<unknown> =>
-  page
-    .getByRole('button', { name: 'user:carol' })
-    .click()
-    .then(() => page.getByLabel('Value', { exact: true }).waitFor());
+const openKey =
+  (name: string) =>
+  async (page: Page): Promise<void> => {
+    await page.getByRole('button', { name, exact: true }).click();
+    await page.locator('.editor :is(table, textarea)').first().waitFor();
+  };
 
 const PICTURES: readonly Picture[] = [
   { name: 'dashboard' },
-  { name: 'dashboard-keys', fragment: '#/keys/default', act: openKey, isDark: true },
+  { name: 'dashboard-keys', fragment: QUEUE, act: openKey('1042'), isDark: true },
 ];
 
 const REVIEWED: readonly Picture[] = [
@@ -43,14 +44,16 @@ const REVIEWED: readonly Picture[] = [
   { name: 'phone', size: PHONE },
   { name: 'phone-dark-down', size: PHONE, isDark: true, down: ['n3'] },
   { name: 'phone-nodes', size: PHONE, fragment: '#/nodes' },
-  { name: 'phone-keys', size: PHONE, fragment: '#/keys' },
-  { name: 'phone-key', size: PHONE, fragment: '#/keys', act: openKey },
+  { name: 'phone-keys', size: PHONE, fragment: QUEUE },
+  { name: 'phone-key', size: PHONE, fragment: QUEUE, act: openKey('1042') },
   { name: 'moving', movingSlots: 420 },
   { name: 'two-down', down: ['n2', 'n3'] },
   { name: 'nodes', fragment: '#/nodes', down: ['n4'] },
   { name: 'buckets', fragment: '#/buckets' },
-  { name: 'keys', fragment: '#/keys' },
-  { name: 'key', fragment: '#/keys', act: openKey },
+  { name: 'keys', fragment: QUEUE },
+  { name: 'key', fragment: QUEUE, act: openKey('1042') },
+  { name: 'console', fragment: '#/console' },
+  { name: 'slow-log', fragment: '#/slowlog' },
   { name: 'many', nodes: 128, down: ['n40', 'n41'] },
   { name: 'many-nodes', nodes: 128, down: ['n40'], fragment: '#/nodes' },
   { name: 'many-phone', nodes: 128, size: PHONE },
@@ -73,9 +76,7 @@ async function answer(route: Route, picture: Picture): Promise<void> {
     await route.fulfill({ status: picture.status, json: { detail: 'the node is starting' } });
   else if (pathname === '/v1/cluster/status') await json(exampleOverview(options));
   else if (pathname === '/v1/cluster/rates') await json(exampleRates(options, Date.now()));
-  else if (pathname.startsWith('/v1/entries/'))
-    await json({ entries: KEYS.map((key) => ({ key })), cursor: null });
-  else await route.fulfill({ body: VALUE, headers: { etag: '"768039322607616"' } });
+  else await json(answerAboutData(route.request().url(), route.request().postDataJSON()));
 }
 
 async function take(folder: string, pictures: readonly Picture[]): Promise<void> {

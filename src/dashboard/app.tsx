@@ -5,16 +5,20 @@ import { isLoginNeeded, userName } from './http.js';
 import { Notice } from './parts/notice.js';
 import { linkTo, route, VIEWS, type ViewName } from './route.js';
 import { BucketsView } from './views/buckets.js';
+import { ConsoleView } from './views/console.js';
 import { KeysView } from './views/keys.js';
 import { LoginView } from './views/login.js';
 import { NodesView } from './views/nodes.js';
 import { OverviewView } from './views/overview.js';
+import { SlowLogView } from './views/slow-log.js';
 
 const TITLES: Readonly<Record<ViewName, string>> = {
   overview: 'Overview',
   nodes: 'Nodes',
   buckets: 'Buckets',
   keys: 'Keys',
+  console: 'Console',
+  slowlog: 'Slow log',
 };
 
 const CONTENTS: Readonly<Record<ViewName, () => ComponentChildren>> = {
@@ -22,6 +26,8 @@ const CONTENTS: Readonly<Record<ViewName, () => ComponentChildren>> = {
   nodes: NodesView,
   buckets: BucketsView,
   keys: KeysView,
+  console: ConsoleView,
+  slowlog: SlowLogView,
 };
 
 function Health() {
@@ -80,7 +86,11 @@ function Navigation() {
     <>
       <nav aria-label="Views">
         {VIEWS.map((view) => (
-          <a key={view} href={linkTo(view)} aria-current={route.value.view === view ? 'page' : undefined}>
+          <a
+            key={view}
+            href={linkTo(view, view === 'keys' || view === 'console' ? route.value.bucket : undefined)}
+            aria-current={route.value.view === view ? 'page' : undefined}
+          >
             {TITLES[view]}
           </a>
         ))}

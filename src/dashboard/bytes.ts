@@ -1,15 +1,36 @@
 /** Keys and values are bytes. Text is shown and edited as text, and all else as hexadecimal digits. */
-
-/** Bytes in JSON, as the node sends them. */
-export type JsonBytes = string | { readonly base64: string };
+import type { JsonBytes } from '../api/status/key-details.js';
 
 export function bytesOf(json: JsonBytes): Uint8Array<ArrayBuffer> {
   if (typeof json === 'string') return new TextEncoder().encode(json);
-  return Uint8Array.from(atob(json.base64), (character) => character.charCodeAt(0));
+  return decodeLatin1(atob(json.base64));
+}
+
+function decodeLatin1(text: string): Uint8Array<ArrayBuffer> {
+  const bytes = new Uint8Array(text.length);
+  for (let index = 0; index < text.length; index++) bytes[index] = text.charCodeAt(index);
+  return bytes;
+}
+
+function encodeLatin1(bytes: Uint8Array): string {
+  let text = '';
+  // A call takes only a limited number of arguments.
+  for (let start = 0; start < bytes.length; start += 8192)
+    text += String.fromCharCode(...bytes.subarray(start, start + 8192));
+  return text;
+}
+
+/** Returns a string with one character for each byte, which compares and sorts as the bytes do. */
+export function toLatin1(json: JsonBytes): string {
+  return typeof json === 'string' ? encodeLatin1(bytesOf(json)) : atob(json.base64);
+}
+
+export function fromLatin1(text: string): JsonBytes {
+  return jsonOf(decodeLatin1(text));
 }
 
 export function jsonOf(bytes: Uint8Array): JsonBytes {
-  return textIn(bytes) ?? { base64: btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')) };
+  return textIn(bytes) ?? { base64: btoa(encodeLatin1(bytes)) };
 }
 
 /** Undefined: the bytes are not UTF-8. */
@@ -59,6 +80,26 @@ export function visibleKey(json: JsonBytes): string {
       ? '\\\\'
       : Array.from(new TextEncoder().encode(character), (byte) => `\\x${hexOf(byte)}`).join(''),
   );
+}
+
+/** Reverses `visibleKey`. A backslash that begins no escape stands for itself. */
+export function parseKey(text: string): JsonBytes {
+  return fromLatin1(
+    toLatin1(text).replace(/\\(?:\\|x([0-9a-f]{2}))/gi, (_, hex: string | undefined) =>
+      hex === undefined ? '\\' : String.fromCharCode(Number.parseInt(hex, 16)),
+    ),
+  );
+}
+
+/** Cuts a text that would be slow to lay out. */
+export function shorten(text: string, maxLength = 300): string {
+  return text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
+}
+
+/** A value for reading: unlike `visibleKey` it keeps backslashes, line feeds and tabs. */
+export function visibleValue(json: JsonBytes): string {
+  if (typeof json !== 'string') return visibleKey(json);
+  return json.replace(/(?![\n\t\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, visibleKey);
 }
 
 /** The key as a part of a path. */

@@ -2,7 +2,7 @@
 import { computed, signal } from '@preact/signals';
 import type { Overview } from '../api/status/overview.js';
 import { joinRates, type NodeFigures, type Rates } from '../api/status/rate-series.js';
-import { askJson, Failure, isLoginNeeded, logOut } from './http.js';
+import { askJson, Failure, isLoginNeeded, logOut, pause } from './http.js';
 
 const STATUS_MS = 2000;
 /** With many nodes an answer is more work for all of them. */
@@ -47,11 +47,6 @@ export function leave(): void {
   overview.value = undefined;
   rates.value = undefined;
 }
-
-const pause = (durationMs: number): Promise<void> =>
-  new Promise((resolve) => {
-    setTimeout(resolve, durationMs);
-  });
 
 /** Asks for as long as the page is open. */
 export async function followCluster(): Promise<never> {

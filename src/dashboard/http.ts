@@ -34,7 +34,7 @@ function authorizationOf({ user, password }: Login): string {
 }
 
 async function failureIn(response: Response): Promise<Failure> {
-  const problem = (await response.json().catch(() => ({}))) as { detail?: unknown; remedy?: unknown };
+  const problem = (await response.json().catch(() => ({}))) as Readonly<Record<string, unknown>>;
   const text = (value: unknown): string => (typeof value === 'string' ? value : '');
   return new Failure(
     response.status,
@@ -73,6 +73,16 @@ export async function askJson<Answer>(path: string): Promise<Answer> {
   const response = await ask(path, { signal: AbortSignal.timeout(JSON_TIMEOUT_MS) });
   return (await response.json()) as Answer;
 }
+
+export async function postJson<Answer>(path: string, body: unknown, ending?: AbortSignal): Promise<Answer> {
+  const response = await ask(path, { method: 'POST', body: JSON.stringify(body), signal: ending ?? null });
+  return (await response.json()) as Answer;
+}
+
+export const pause = (durationMs: number): Promise<void> =>
+  new Promise((resolve) => {
+    setTimeout(resolve, durationMs);
+  });
 
 /** Rejects when the node does not know this user with this password. */
 export async function logIn(user: string, password: string): Promise<void> {

@@ -1,55 +1,179 @@
-/** The keys that begin as the user has typed. A new search ends the one before. */
+/**
+ * The keys with one prefix, as far as they have been listed. Each step reads a bounded number of keys. In an ordered bucket it jumps over large
+ * folders, so all folders of a level appear however many keys they hold.
+ */
 import { signal } from '@preact/signals';
+import type { JsonBytes } from '../api/status/key-details.js';
 import type { Bucket } from '../api/status/overview.js';
-import type { JsonBytes } from './bytes.js';
+import { fromLatin1, toLatin1 } from './bytes.js';
 import { messageOf } from './http.js';
-import { findKeys } from './keys.js';
+import { findFolder, foldKeys, type KeyRow, listFlat, skipFolder } from './key-folders.js';
+import { describeKeys, isOrdered, type KeyFacts, type ListPosition, listKeys } from './keys.js';
+
+const ROWS_PER_STEP = 200;
+const KEYS_PER_STEP = 20_000;
+const BYTES_PER_STEP = 8 * 1024 * 1024;
+/** A folder is counted up to here before the listing jumps over it. */
+const COUNTED_KEYS = 500;
+/** With more changed keys than this, listing again is cheaper than asking about each. */
+const MAX_PATCHED_KEYS = 1000;
+const KEPT_CHANGES = 30;
+
+export interface KeyChange {
+  readonly key: JsonBytes;
+  readonly atMs: number;
+  readonly facts: KeyFacts;
+}
+
+class Listing {
+  readonly keys = new Set<string>();
+  readonly skippedFolders = new Set<string>();
+  /** Undefined when the listing has reached the end. */
+  position: ListPosition | undefined = {};
+  lastKey = '';
+  /** The number of keys that changes have added. */
+  addedKeys = 0;
+}
 
 export class KeySearch {
   readonly #bucket: Bucket;
-  readonly prefix = signal('');
-  readonly keys = signal<readonly JsonBytes[]>([]);
+  readonly #isFolded: boolean;
+  readonly #ending = new AbortController();
+  /** As `toLatin1` writes it. */
+  readonly prefix: string;
+  readonly rows = signal<readonly KeyRow[]>([]);
+  readonly facts = signal<ReadonlyMap<string, KeyFacts>>(new Map());
+  /** The latest changes while the prefix is followed, newest first. */
+  readonly changes = signal<readonly KeyChange[]>([]);
   readonly hasMore = signal(false);
   readonly isBusy = signal(true);
   readonly failure = signal('');
-  #cursor: string | undefined;
-  #ending = new AbortController();
+  #listing = new Listing();
+  #maxRows = ROWS_PER_STEP;
+  /** Steps run one after the other, since each continues where the last one ended. */
+  #queue = Promise.resolve();
 
-  constructor(bucket: Bucket) {
+  constructor(bucket: Bucket, prefix: JsonBytes, isFolded: boolean) {
     this.#bucket = bucket;
+    this.prefix = toLatin1(prefix);
+    this.#isFolded = isFolded;
   }
 
-  begin(): Promise<void> {
-    this.#cursor = undefined;
-    return this.#search([]);
+  /** Lists from the start. The old rows stay until the new ones are there. */
+  reload(): Promise<void> {
+    return this.#enqueue(() => this.#relist());
   }
 
   more(): Promise<void> {
-    return this.#search(this.keys.value);
+    this.isBusy.value = true;
+    this.#maxRows = this.rows.value.length + ROWS_PER_STEP;
+    return this.#enqueue(() => this.#listStep());
+  }
+
+  /** Adds, removes or describes these keys again; undefined lists all again. */
+  update(keys: readonly JsonBytes[] | undefined): Promise<void> {
+    if (keys === undefined) return this.reload();
+    return this.#enqueue(async () => {
+      const mustRelist = keys.length > MAX_PATCHED_KEYS || this.#listing.addedKeys > KEYS_PER_STEP;
+      await this.#patch(mustRelist ? keys.slice(-KEPT_CHANGES) : keys);
+      if (mustRelist) await this.#relist();
+    });
   }
 
   stop(): void {
     this.#ending.abort();
   }
 
-  async #search(before: readonly JsonBytes[]): Promise<void> {
-    this.#ending.abort();
-    const ending = new AbortController();
-    this.#ending = ending;
-    this.isBusy.value = true;
-    this.failure.value = '';
-    try {
-      const { keys, cursor } = await findKeys(this.#bucket, this.prefix.value, this.#cursor, ending.signal);
-      if (ending.signal.aborted) return;
-      this.keys.value = [...before, ...keys];
-      this.#cursor = cursor;
-      this.hasMore.value = cursor !== undefined;
-    } catch (error) {
-      if (ending.signal.aborted) return;
-      this.keys.value = before;
-      this.hasMore.value = false;
-      this.failure.value = messageOf(error);
+  #enqueue(step: () => Promise<void>): Promise<void> {
+    this.#queue = this.#queue.then(async () => {
+      try {
+        await step();
+        await this.#describeRows();
+        this.failure.value = '';
+      } catch (error) {
+        this.failure.value = messageOf(error);
+      }
+      this.isBusy.value = false;
+    });
+    return this.#queue;
+  }
+
+  async #relist(): Promise<void> {
+    this.#listing = new Listing();
+    await this.#listStep();
+    await this.#describeRows(new Map());
+  }
+
+  async #listStep(): Promise<void> {
+    const listing = this.#listing;
+    const prefix = fromLatin1(this.prefix);
+    let [keysRead, bytesRead] = [0, 0];
+    while (listing.position !== undefined && keysRead < KEYS_PER_STEP && bytesRead < BYTES_PER_STEP) {
+      if (this.#fold().length > this.#maxRows) break;
+      const { keys, cursor } = await listKeys(this.#bucket, prefix, listing.position, this.#ending.signal);
+      const names = keys.map(toLatin1);
+      for (const name of names) {
+        listing.keys.add(name);
+        bytesRead += name.length;
+      }
+      keysRead += names.length;
+      listing.lastKey = names.at(-1) ?? listing.lastKey;
+      listing.position = cursor === undefined ? undefined : this.#findNextPosition(names, cursor);
+      // A search through a large bucket shows what it has found so far.
+      if (this.isBusy.value) this.#publish();
     }
-    this.isBusy.value = false;
+    this.#publish();
+  }
+
+  #findNextPosition(page: readonly string[], cursor: string): ListPosition {
+    const { lastKey, skippedFolders, position } = this.#listing;
+    const folder = this.#isFolded && isOrdered(this.#bucket) ? findFolder(lastKey, this.prefix) : undefined;
+    const isLarge = folder !== undefined && (page.at(-COUNTED_KEYS) ?? page[0])?.startsWith(folder) === true;
+    if (!isLarge) return { from: position?.from, cursor };
+    skippedFolders.add(folder);
+    return { from: fromLatin1(skipFolder(folder)) };
+  }
+
+  #fold(): readonly KeyRow[] {
+    const { keys, skippedFolders, position, lastKey } = this.#listing;
+    if (!this.#isFolded) return listFlat(keys);
+    const isListed = (folder: string): boolean =>
+      position === undefined || (isOrdered(this.#bucket) && skipFolder(folder) <= lastKey);
+    return foldKeys(keys, this.prefix, (folder) => skippedFolders.has(folder) || !isListed(folder));
+  }
+
+  #publish(): void {
+    const rows = this.#fold();
+    this.rows.value = rows.slice(0, this.#maxRows);
+    this.hasMore.value = rows.length > this.#maxRows || this.#listing.position !== undefined;
+  }
+
+  /** Describes the shown keys that `known` lacks, and forgets the facts of keys that are not shown. */
+  async #describeRows(known = this.facts.value): Promise<void> {
+    const names = this.rows.value.filter(({ count }) => count === undefined).map(({ name }) => name);
+    const missing = names.filter((name) => !known.has(name));
+    const described = await describeKeys(this.#bucket, missing.map(fromLatin1), this.#ending.signal);
+    const facts = new Map(missing.map((name, index) => [name, described[index]!]));
+    this.facts.value = new Map(names.map((name) => [name, known.get(name) ?? facts.get(name)!]));
+  }
+
+  async #patch(keys: readonly JsonBytes[]): Promise<void> {
+    const listing = this.#listing;
+    const described = await describeKeys(this.#bucket, keys, this.#ending.signal);
+    const changes = keys.map((key, index) => ({ key, atMs: Date.now(), facts: described[index]! }));
+    const facts = new Map(this.facts.value);
+    for (const change of changes) {
+      const name = toLatin1(change.key);
+      if (!name.startsWith(this.prefix)) continue;
+      facts.set(name, change.facts);
+      if (change.facts.type === 'none') listing.keys.delete(name);
+      else if (!listing.keys.has(name)) {
+        listing.keys.add(name);
+        listing.addedKeys++;
+      }
+    }
+    this.facts.value = facts;
+    this.changes.value = [...changes.reverse(), ...this.changes.value].slice(0, KEPT_CHANGES);
+    this.#publish();
   }
 }

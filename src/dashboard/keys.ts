@@ -1,11 +1,15 @@
 /** Finds, reads and writes keys over the node's HTTP API. */
+import type { JsonBytes, KeyDetails } from '../api/status/key-details.js';
 import type { Bucket } from '../api/status/overview.js';
-import { bytesOf, type JsonBytes, jsonOf, pathOf } from './bytes.js';
-import { ask, Failure } from './http.js';
+import { bytesOf, jsonOf, pathOf } from './bytes.js';
+import { ask, Failure, postJson } from './http.js';
 
-const PAGE_KEYS = 200;
 /** Longer values are fetched only when they are asked for. */
-const LONG_VALUE_BYTES = 1024 * 1024;
+export const LONG_VALUE_BYTES = 256 * 1024;
+const PREVIEW_BYTES = 2048;
+const DESCRIBED_KEYS = 500;
+/** Long keys are described in several requests, whose bodies stay below the node's limit. */
+const DESCRIBED_CHARACTERS = 1024 * 1024;
 
 export interface KeyPage {
   readonly keys: readonly JsonBytes[];
@@ -17,9 +21,17 @@ export interface StoredValue {
   readonly sizeBytes: number;
   /** Undefined: the value is long and has not been fetched. */
   readonly bytes: Uint8Array<ArrayBuffer> | undefined;
+  /** The first bytes of a value that has not been fetched. */
+  readonly start?: Uint8Array;
+  /** Empty when it is not known. */
   readonly version: string;
   /** Undefined: it stays. */
   readonly expiresAtMs: number | undefined;
+}
+
+export interface KeyFacts extends Omit<KeyDetails, 'ttlMs'> {
+  /** By the browser's clock. It is null when the key does not expire. */
+  readonly expiresAtMs: number | null | undefined;
 }
 
 interface Listing {
@@ -28,33 +40,67 @@ interface Listing {
   readonly cursor: string | null;
 }
 
-/** Reads on until there are some keys: a page of a large bucket may have none of them. Where keys live together they come in order. */
-export async function findKeys(
-  { name, keys: places }: Bucket,
-  prefix: string,
-  cursor: string | undefined,
+export const bucketPath = (route: string, { name }: Bucket): string =>
+  `/v1/${route}/${encodeURIComponent(name)}`;
+
+/** Only a bucket whose keys live together lists them in order at the cost of one page. */
+export const isOrdered = (bucket: Bucket): boolean => bucket.keys === 'together';
+
+export interface ListPosition {
+  /** The first key, in an ordered bucket. */
+  readonly from?: JsonBytes | undefined;
+  readonly cursor?: string | undefined;
+}
+
+export async function listKeys(
+  bucket: Bucket,
+  prefix: JsonBytes,
+  { from, cursor }: ListPosition,
   signal: AbortSignal,
 ): Promise<KeyPage> {
-  const isOrdered = places === 'together';
-  const path = `/v1/${isOrdered ? 'entries' : 'kv'}/${encodeURIComponent(name)}`;
-  const found: JsonBytes[] = [];
-  let next = cursor;
-  do {
-    const query = new URLSearchParams({ prefix, limit: String(PAGE_KEYS) });
-    if (isOrdered) query.set('keysOnly', 'true');
-    if (next !== undefined) query.set('cursor', next);
-    const listing = (await (await ask(`${path}?${query}`, { signal })).json()) as Listing;
-    found.push(...(listing.keys ?? listing.entries?.map(({ key }) => key) ?? []));
-    next = listing.cursor ?? undefined;
-  } while (next !== undefined && found.length < PAGE_KEYS / 2);
-  return { keys: found, cursor: next };
+  const query = [
+    `prefix=${pathOf(prefix)}`,
+    isOrdered(bucket) ? 'keysOnly=true&limit=1000' : 'limit=2000',
+    ...(from === undefined ? [] : [`from=${pathOf(from)}`]),
+    ...(cursor === undefined ? [] : [`cursor=${cursor}`]),
+  ];
+  const path = bucketPath(isOrdered(bucket) ? 'entries' : 'kv', bucket);
+  const listing = (await (await ask(`${path}?${query.join('&')}`, { signal })).json()) as Listing;
+  const keys = listing.keys ?? listing.entries?.map(({ key }) => key) ?? [];
+  return { keys, cursor: listing.cursor ?? undefined };
+}
+
+/** Returns the facts of each key, in order. */
+export async function describeKeys(
+  bucket: Bucket,
+  keys: readonly JsonBytes[],
+  signal: AbortSignal,
+): Promise<readonly KeyFacts[]> {
+  const facts: KeyFacts[] = [];
+  let batch: JsonBytes[] = [];
+  let characters = 0;
+  for (const [index, key] of keys.entries()) {
+    batch.push(key);
+    characters += JSON.stringify(key).length;
+    if (index < keys.length - 1 && batch.length < DESCRIBED_KEYS && characters < DESCRIBED_CHARACTERS)
+      continue;
+    const answer = await postJson<{ readonly keys: readonly KeyDetails[] }>(
+      bucketPath('describe', bucket),
+      batch,
+      signal,
+    );
+    for (const { ttlMs, ...details } of answer.keys)
+      facts.push({ ...details, expiresAtMs: typeof ttlMs === 'number' ? Date.now() + ttlMs : ttlMs });
+    batch = [];
+    characters = 0;
+  }
+  return facts;
 }
 
 /** Browsers take these for steps in the path, however they are written. */
 const isStep = (key: JsonBytes): boolean => key === '.' || key === '..';
 
-const placeOf = (bucket: Bucket, key: JsonBytes): string =>
-  `/v1/kv/${encodeURIComponent(bucket.name)}/${pathOf(key)}`;
+const placeOf = (bucket: Bucket, key: JsonBytes): string => `${bucketPath('kv', bucket)}/${pathOf(key)}`;
 
 type Operation = Readonly<Record<string, unknown>>;
 
@@ -65,22 +111,24 @@ interface OperationResult {
 }
 
 async function carryOut(bucket: Bucket, operation: Operation): Promise<OperationResult> {
-  const response = await ask(`/v1/kv/${encodeURIComponent(bucket.name)}`, {
-    method: 'POST',
-    body: JSON.stringify([operation]),
-  });
-  const { results } = (await response.json()) as { readonly results: readonly OperationResult[] };
+  const { results } = await postJson<{ readonly results: readonly OperationResult[] }>(
+    bucketPath('kv', bucket),
+    [operation],
+  );
   return results[0] ?? {};
 }
 
-/** Resolves to undefined when there is no such key. */
+/** Resolves to undefined when the key does not exist. `expectedBytes` is its size as far as that is known. */
 export async function readKey(
   bucket: Bucket,
   key: JsonBytes,
   signal: AbortSignal,
-  isWhole = false,
+  { isWhole = false, expectedBytes = 0 } = {},
 ): Promise<StoredValue | undefined> {
   if (isStep(key)) {
+    // An operation cannot be cancelled after its first bytes.
+    if (!isWhole && expectedBytes > LONG_VALUE_BYTES)
+      return { sizeBytes: expectedBytes, bytes: undefined, version: '', expiresAtMs: undefined };
     const { found, value = '', version = '' } = await carryOut(bucket, { op: 'get', key });
     const bytes = bytesOf(value);
     return found === true ? { sizeBytes: bytes.length, bytes, version, expiresAtMs: undefined } : undefined;
@@ -95,8 +143,10 @@ export async function readKey(
     };
     const announcedBytes = Number(headers.get('content-length') ?? 0);
     if (!isWhole && announcedBytes > LONG_VALUE_BYTES) {
-      await response.body?.cancel();
-      return { ...common, sizeBytes: announcedBytes, bytes: undefined };
+      const reader = response.body?.getReader();
+      const start = (await reader?.read())?.value?.slice(0, PREVIEW_BYTES) ?? new Uint8Array();
+      await reader?.cancel();
+      return { ...common, sizeBytes: announcedBytes, bytes: undefined, start };
     }
     const bytes = new Uint8Array(await response.arrayBuffer());
     return { ...common, sizeBytes: bytes.length, bytes };
@@ -135,17 +185,13 @@ export async function writeKey(
   });
 }
 
-/** In a linearizable bucket it fails when the key has changed since `known` was read. */
-export async function deleteKey(
-  bucket: Bucket,
-  key: JsonBytes,
-  { version }: Pick<StoredValue, 'version'>,
-): Promise<void> {
-  const { linearizable } = bucket;
-  if (isStep(key)) {
-    await carryOut(bucket, { op: 'delete', key, ...(linearizable ? { ifVersion: version } : {}) });
-    return;
-  }
-  const headers = linearizable ? { 'if-match': `"${version}"` } : {};
-  await ask(placeOf(bucket, key), { method: 'DELETE', headers });
+/** With a version, in a linearizable bucket, it fails when the key has changed since. */
+export async function deleteKey(bucket: Bucket, key: JsonBytes, version = ''): Promise<void> {
+  const isConditional = bucket.linearizable && version !== '';
+  await carryOut(bucket, { op: 'delete', key, ...(isConditional && { ifVersion: version }) });
+}
+
+/** `ttl` is a duration such as `30m`, or `0` for none. */
+export async function expireKey(bucket: Bucket, key: JsonBytes, ttl: string): Promise<void> {
+  await carryOut(bucket, { op: 'touch', key, ttl: ttl === '0' ? '0ms' : ttl });
 }

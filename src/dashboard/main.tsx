@@ -4,6 +4,7 @@ import { render } from 'preact';
 import { App } from './app.js';
 import { followCluster, overview } from './cluster.js';
 import './style.css';
+import './data.css';
 
 render(<App />, document.body);
 void followCluster();

@@ -1,28 +1,35 @@
 /** The key that is open: what is known of it, and the value as the user is changing it. */
 import { signal } from '@preact/signals';
+import type { JsonBytes } from '../api/status/key-details.js';
 import type { Bucket } from '../api/status/overview.js';
-import { editableText, formatHex, type JsonBytes, parseHex, visibleKey } from './bytes.js';
-import { Failure, messageOf } from './http.js';
-import { deleteKey, readKey, type StoredValue, writeKey } from './keys.js';
+import { Action } from './action.js';
+import { visibleKey } from './bytes.js';
+import { Collection, type CollectionType, isCollectionType } from './collection.js';
+import { Draft } from './draft.js';
+import { messageOf } from './http.js';
+import {
+  deleteKey,
+  describeKeys,
+  expireKey,
+  type KeyFacts,
+  readKey,
+  type StoredValue,
+  writeKey,
+} from './keys.js';
+import { OpenedCollection } from './opened-collection.js';
 
-type Reading =
+export interface StringContent {
+  readonly is: 'string';
+  /** Undefined when the key does not exist yet. */
+  readonly stored: StoredValue | undefined;
+  readonly draft: Draft;
+}
+
+type Content =
   | { readonly is: 'loading' }
   | { readonly is: 'failed'; readonly message: string }
-  /** `stored` is undefined: there is no such key yet. */
-  | { readonly is: 'known'; readonly stored: StoredValue | undefined };
-
-/** How the value is written in its field. */
-export type Form = 'text' | 'hex';
-
-const READ_TIMEOUT_MS = 10_000;
-const TRANSFER_TIMEOUT_MS = 300_000;
-const ENCODER = new TextEncoder();
-
-function explain(error: unknown): string {
-  if (error instanceof Failure && error.status === 412)
-    return 'Another client has changed this key since you opened it, so nothing was done. Open it again.';
-  return messageOf(error);
-}
+  | { readonly is: 'collection'; readonly opened: OpenedCollection }
+  | StringContent;
 
 function download(name: string, bytes: Uint8Array<ArrayBuffer>): void {
   const url = URL.createObjectURL(new Blob([bytes]));
@@ -33,127 +40,136 @@ function download(name: string, bytes: Uint8Array<ArrayBuffer>): void {
   URL.revokeObjectURL(url);
 }
 
-export class OpenedKey {
-  readonly #bucket: Bucket;
-  readonly #name: JsonBytes;
-  /** Called when the key has come or gone. */
-  readonly #onChange: () => void;
-  readonly title: string;
-  readonly reading = signal<Reading>({ is: 'loading' });
-  readonly draft = signal('');
-  readonly form = signal<Form>('text');
-  /** As typed; '': it stays as it is. */
-  readonly ttl = signal('');
-  /** What came of the latest action. */
-  readonly outcome = signal({ isFailure: false, text: '' });
-  readonly isBusy = signal(false);
+/** A key that expires goes on to do so at the same time, and one that stays does not get the time of its bucket. */
+function keepTtl(expiresAtMs: number | undefined): string {
+  return expiresAtMs === undefined ? '0' : `${Math.max(1, Math.round(expiresAtMs - Date.now()))}ms`;
+}
 
-  constructor(bucket: Bucket, name: JsonBytes, onChange: () => void) {
-    this.#bucket = bucket;
-    this.#name = name;
-    this.#onChange = onChange;
+export class OpenedKey {
+  readonly bucket: Bucket;
+  readonly name: JsonBytes;
+  readonly title: string;
+  readonly facts = signal<KeyFacts | undefined>(undefined);
+  readonly content = signal<Content>({ is: 'loading' });
+  /** As typed. While it is empty, the TTL stays as it is. */
+  readonly ttl = signal('');
+  readonly action = new Action();
+  /** Called after the user has changed the key. */
+  onChange: () => void = () => undefined;
+  readonly #ending = new AbortController();
+  #lastRead = 0;
+
+  constructor(bucket: Bucket, name: JsonBytes) {
+    this.bucket = bucket;
+    this.name = name;
     this.title = visibleKey(name);
   }
 
-  /** Undefined: there is no such key, or it is not known yet. */
-  get stored(): StoredValue | undefined {
-    const { value } = this.reading;
-    return value.is === 'known' ? value.stored : undefined;
+  get exists(): boolean {
+    const { value: content } = this.content;
+    return content.is === 'string' ? content.stored !== undefined : this.facts.value?.type !== 'none';
   }
 
-  /** The value in its field; undefined: it is not written in whole bytes. */
-  get bytes(): Uint8Array<ArrayBuffer> | undefined {
-    return this.form.value === 'hex' ? parseHex(this.draft.value) : ENCODER.encode(this.draft.value);
+  close(): void {
+    this.#ending.abort();
   }
 
-  get isText(): boolean {
-    const { bytes } = this;
-    return bytes !== undefined && editableText(bytes) !== undefined;
-  }
-
-  async read(ending: AbortSignal, isWhole = false): Promise<void> {
+  /** Never rejects. `isWhole` also fetches a long string. With `keepsEdits` a value that the user is editing stays. */
+  async read({ isWhole = false, keepsEdits = false } = {}): Promise<void> {
+    const { signal: ending } = this.#ending;
+    const read = ++this.#lastRead;
+    const before = this.content.value;
     try {
-      const stored = await readKey(this.#bucket, this.#name, ending, isWhole);
-      this.#take(stored);
+      const [facts] = await describeKeys(this.bucket, [this.name], ending);
+      const type = facts?.type;
+      // A queue's key comes and goes with its elements, and stays a collection on the page meanwhile.
+      const isSame =
+        before.is === 'collection' && (type === 'none' || type === before.opened.collection.type);
+      let content: Content = before;
+      if (!isSame && isCollectionType(type)) content = this.#openCollection(type);
+      else if (!isSame) content = await this.#readString(isWhole, facts?.size);
+      if (content.is === 'collection') await content.opened.reload(type !== 'none');
+      if (read !== this.#lastRead || (keepsEdits && before.is === 'string' && before.draft.isChanged)) return;
+      this.facts.value = facts;
+      this.content.value = content;
     } catch (error) {
-      if (!ending.aborted) this.reading.value = { is: 'failed', message: messageOf(error) };
+      if (read === this.#lastRead && !ending.aborted)
+        this.content.value = { is: 'failed', message: messageOf(error) };
     }
   }
 
-  /** Writes the value in its field in another way. */
-  show(form: Form): void {
-    const { bytes } = this;
-    if (bytes === undefined) return;
-    this.draft.value = form === 'hex' ? formatHex(bytes) : (editableText(bytes) ?? this.draft.value);
-    this.form.value = form;
+  /** Reads the key again after another client has changed it, unless that would discard the user's edits. */
+  async refresh(): Promise<void> {
+    if (!this.action.isBusy.value) await this.read({ keepsEdits: true });
   }
 
-  save(): Promise<void> {
-    return this.#attempt(async () => {
-      const { bytes, stored } = this;
-      if (bytes === undefined) return '';
-      await writeKey(this.#bucket, this.#name, bytes, stored, this.ttl.value.trim() || this.#presentTtl());
-      await this.read(AbortSignal.timeout(READ_TIMEOUT_MS), true);
-      if (stored === undefined) this.#onChange();
-      return 'Saved.';
+  /** Chooses the type of a key that does not exist yet. */
+  chooseType(type: string): void {
+    this.content.value = isCollectionType(type)
+      ? this.#openCollection(type)
+      : { is: 'string', stored: undefined, draft: new Draft() };
+  }
+
+  /** Runs a write, and then shows the key as it is now. */
+  change(message: string, write: () => Promise<void>, isWhole = false): Promise<void> {
+    return this.action.attempt(async () => {
+      await write();
+      await this.read({ isWhole });
+      this.onChange();
+      return message;
+    });
+  }
+
+  async saveString({ stored, draft }: StringContent): Promise<void> {
+    const { value: bytes } = draft.bytes;
+    if (bytes === undefined) return;
+    const write = async (): Promise<void> => {
+      const kept = stored && keepTtl(stored.expiresAtMs ?? this.facts.value?.expiresAtMs ?? undefined);
+      await writeKey(this.bucket, this.name, bytes, stored, this.ttl.value.trim() || kept);
+      this.ttl.value = '';
+    };
+    await this.change('Saved.', write, true);
+  }
+
+  saveTtl(): Promise<void> {
+    return this.change('Saved.', async () => {
+      await expireKey(this.bucket, this.name, this.ttl.value.trim());
+      this.ttl.value = '';
     });
   }
 
   remove(): Promise<void> {
-    return this.#attempt(async () => {
-      if (this.stored === undefined) return '';
-      await deleteKey(this.#bucket, this.#name, this.stored);
-      this.#take(undefined);
-      this.#onChange();
-      return 'Deleted.';
-    });
+    const { value: content } = this.content;
+    return this.change('Deleted.', () =>
+      deleteKey(this.bucket, this.name, content.is === 'string' ? content.stored?.version : undefined),
+    );
   }
 
   readWhole(): Promise<void> {
-    return this.#attempt(async () => {
-      await this.read(AbortSignal.timeout(TRANSFER_TIMEOUT_MS), true);
+    return this.action.attempt(async () => {
+      await this.read({ isWhole: true });
       return '';
     });
   }
 
   download(): Promise<void> {
-    return this.#attempt(async () => {
-      const ending = AbortSignal.timeout(TRANSFER_TIMEOUT_MS);
-      const stored = await readKey(this.#bucket, this.#name, ending, true);
+    return this.action.attempt(async () => {
+      const stored = await readKey(this.bucket, this.name, this.#ending.signal, { isWhole: true });
       if (stored?.bytes === undefined) return 'The key is gone.';
       download(this.title, stored.bytes);
       return 'Downloaded.';
     });
   }
 
-  #take(stored: StoredValue | undefined): void {
-    const bytes = stored?.bytes ?? new Uint8Array();
-    const text = editableText(bytes);
-    this.form.value = text === undefined ? 'hex' : 'text';
-    this.draft.value = text ?? formatHex(bytes);
-    this.ttl.value = '';
-    this.reading.value = { is: 'known', stored };
+  #openCollection(type: CollectionType): Content {
+    return { is: 'collection', opened: new OpenedCollection(new Collection(this.bucket, this.name, type)) };
   }
 
-  /** A key that expires goes on to do so at the same time, and one that stays does not get the time of its bucket. */
-  #presentTtl(): string | undefined {
-    const { stored } = this;
-    if (stored === undefined) return undefined;
-    return stored.expiresAtMs === undefined
-      ? '0'
-      : `${Math.max(1, Math.round(stored.expiresAtMs - Date.now()))}ms`;
-  }
-
-  async #attempt(action: () => Promise<string>): Promise<void> {
-    this.isBusy.value = true;
-    this.outcome.value = { isFailure: false, text: '' };
-    try {
-      const text = await action();
-      this.outcome.value = { isFailure: false, text };
-    } catch (error) {
-      this.outcome.value = { isFailure: true, text: explain(error) };
-    } finally {
-      this.isBusy.value = false;
-    }
+  async #readString(isWhole: boolean, expectedBytes = 0): Promise<StringContent> {
+    const stored = await readKey(this.bucket, this.name, this.#ending.signal, { isWhole, expectedBytes });
+    const { value: before } = this.content;
+    // An unchanged value keeps its field, with the form and the scroll position that the user has chosen.
+    const isSame = before.is === 'string' && !isWhole && before.stored?.version === stored?.version;
+    return isSame ? before : { is: 'string', stored, draft: new Draft(stored?.bytes) };
   }
 }

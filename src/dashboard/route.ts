@@ -1,34 +1,60 @@
-/** What the page shows is in the fragment of its address, so that links, reloads and the way back work: `#/keys/default`. */
+/** What the page shows is in the fragment of its address, so that links, reloads and the way back work: `#/keys/default?prefix=user:`. */
 import { signal } from '@preact/signals';
 
-export const VIEWS = ['overview', 'nodes', 'buckets', 'keys'] as const;
+export const VIEWS = ['overview', 'nodes', 'buckets', 'keys', 'console', 'slowlog'] as const;
 
 export type ViewName = (typeof VIEWS)[number];
 
-export interface Route {
+/** Both are written as `visibleKey` shows them. */
+export interface KeySelection {
+  readonly prefix: string;
+  /** The key that is open. */
+  readonly key: string | undefined;
+}
+
+export interface Route extends KeySelection {
   readonly view: ViewName;
-  /** The bucket of the keys. */
+  /** The bucket of the keys, or of the console. */
   readonly bucket: string | undefined;
 }
 
-function routeIn(fragment: string): Route {
-  const [, name = '', bucket] = fragment.split('/');
+function parseRoute(fragment: string): Route {
+  const [path = '', ...query] = fragment.split('?');
+  const [, name = '', bucket] = path.split('/');
   const view = VIEWS.find((known) => known === name) ?? 'overview';
+  const parameters = new URLSearchParams(query.join('?'));
   let decoded = bucket;
   try {
     decoded = bucket === undefined ? undefined : decodeURIComponent(bucket);
   } catch {
     // A typed address; there is no such bucket.
   }
-  return { view, bucket: decoded };
+  return {
+    view,
+    bucket: decoded,
+    prefix: parameters.get('prefix') ?? '',
+    key: parameters.get('key') ?? undefined,
+  };
 }
 
-export const route = signal(routeIn(location.hash));
+export const route = signal(parseRoute(location.hash));
 
 addEventListener('hashchange', () => {
-  route.value = routeIn(location.hash);
+  route.value = parseRoute(location.hash);
 });
 
 export function linkTo(view: ViewName, bucket?: string): string {
   return `#/${view}${bucket === undefined ? '' : `/${encodeURIComponent(bucket)}`}`;
+}
+
+/** Changes the prefix or the open key. With `replace`, as for each typed letter, the browser's history gets no new entry. */
+export function select(change: Partial<KeySelection>, history: 'push' | 'replace' = 'push'): void {
+  const next = { ...route.value, ...change };
+  const { bucket = 'default', prefix, key } = next;
+  const query = new URLSearchParams({
+    ...(prefix !== '' && { prefix }),
+    ...(key !== undefined && { key }),
+  }).toString();
+  route.value = next;
+  window.history[`${history}State`](null, '', linkTo('keys', bucket) + (query === '' ? '' : `?${query}`));
 }

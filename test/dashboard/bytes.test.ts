@@ -5,10 +5,14 @@ import {
   bytesOf,
   editableText,
   formatHex,
+  fromLatin1,
   jsonOf,
   parseHex,
+  parseKey,
   pathOf,
+  toLatin1,
   visibleKey,
+  visibleValue,
 } from '../../src/dashboard/bytes.js';
 
 const anyBytes = fc.oneof(
@@ -22,6 +26,8 @@ test('bytes come back from JSON, hexadecimal digits, paths and text', () => {
       const json = jsonOf(bytes);
       expect([...bytesOf(json)]).toEqual([...bytes]);
       expect([...(parseHex(formatHex(bytes)) ?? [])]).toEqual([...bytes]);
+      expect(parseKey(visibleKey(json))).toEqual(json);
+      expect(fromLatin1(toLatin1(json))).toEqual(json);
       const sent = pathOf(json).replace(/%(..)|[^%]/g, (character, hex: string | undefined) =>
         hex === undefined ? character : String.fromCharCode(Number.parseInt(hex, 16)),
       );
@@ -44,4 +50,8 @@ test('every key can be told from others', () => {
   expect(visibleKey('user:1')).toBe('user:1');
   expect(visibleKey('a\n\u202eb\\')).toBe('a\\x0a\\xe2\\x80\\xaeb\\\\');
   expect(visibleKey({ base64: Buffer.from([0xff, 0x41]).toString('base64') })).toBe('\\xffA');
+});
+
+test('a value shows its control characters, and keeps its backslashes and lines', () => {
+  expect(visibleValue('\u001b[2J\u202e"a\\n"\nb')).toBe('\\x1b[2J\\xe2\\x80\\xae"a\\n"\nb');
 });

@@ -97,6 +97,16 @@ test('users log in, and see what they may', async () => {
   await page.getByLabel('Value', { exact: true }).fill('2');
   await page.getByRole('button', { name: 'Save' }).click();
   await page.getByRole('status').filter({ hasText: 'reader' }).waitFor();
+  await page.getByRole('link', { name: 'Console' }).click();
+  await page.getByLabel('Command').fill('DEL other');
+  await page.keyboard.press('Enter');
+  await page.getByText("NOPERM User reader has no permissions to run the 'del' command").waitFor();
+  await page.getByRole('button', { name: 'Log out' }).click();
+  await page.getByLabel('User').fill('admin');
+  await page.getByLabel('Password').fill(PASSWORD);
+  await page.getByRole('button', { name: 'Log in' }).click();
+  // The next user does not see the replies to the last one.
+  expect(await page.getByRole('log').innerText()).not.toContain('NOPERM');
 });
 
 test('a dead node is named, and the page survives its own', async () => {
@@ -104,6 +114,7 @@ test('a dead node is named, and the page survives its own', async () => {
   await fleet.kill('n3');
   await page.getByText('n3 is down').waitFor();
   await page.getByText('Start a node again').waitFor();
+  await page.getByText('n3 (down)').first().waitFor();
   await fleet.kill('n1');
   await page.getByText('n1 does not answer').waitFor();
   expect(await page.getByRole('link', { name: 'n2' }).getAttribute('href')).toContain(fleet.node('n2').http);

@@ -1,4 +1,4 @@
-/** A line for each series over the last hour. The figures of the moment under the pointer, else the latest ones, stand in its head. */
+/** A line for each series over the last hour, or since the cluster started. The figures of the moment under the pointer, else the latest ones, stand in its head. */
 import { signal, useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
@@ -20,8 +20,10 @@ interface ChartProps {
 }
 
 const HEIGHT = 160;
-/** Steps that one point of a line stands for: more points than the picture has are noise. */
-const STEPS_PER_POINT = 4;
+/** A longer series is averaged down to this many points, because more would be noise. */
+const MAX_POINTS = 180;
+/** The time axis of a new cluster is at least this long. */
+const MIN_SPAN_SECONDS = 60;
 const TICK_SPACE = 34;
 
 const darkness = matchMedia('(prefers-color-scheme: dark)');
@@ -34,8 +36,8 @@ darkness.addEventListener('change', () => {
 const colourOf = (name: string): string =>
   getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 
-const timeText = (seconds: number): string =>
-  new Date(seconds * 1000).toLocaleTimeString([], { hour: '2-digit', minute: '2-digit' });
+const formatTime = (seconds: number, hasSeconds: boolean): string =>
+  new Date(seconds * 1000).toLocaleTimeString([], { timeStyle: hasSeconds ? 'medium' : 'short' });
 
 function mean(values: readonly (number | null)[]): number | null {
   const known = values.filter((value) => value !== null);
@@ -45,12 +47,13 @@ function mean(values: readonly (number | null)[]): number | null {
 /** The same steps go into a point however many there are by now, so that lines move and do not flicker. */
 function dataOf({ series, fromMs, stepMs }: ChartProps): [number[], ...(number | null)[][]] {
   const length = series[0]?.values.length ?? 0;
-  const first = (STEPS_PER_POINT - (Math.round(fromMs / stepMs) % STEPS_PER_POINT)) % STEPS_PER_POINT;
+  const stepsPerPoint = Math.max(1, Math.ceil(length / MAX_POINTS));
+  const first = (stepsPerPoint - (Math.round(fromMs / stepMs) % stepsPerPoint)) % stepsPerPoint;
   const places: number[] = [];
-  for (let place = first; place + STEPS_PER_POINT <= length; place += STEPS_PER_POINT) places.push(place);
+  for (let place = first; place + stepsPerPoint <= length; place += stepsPerPoint) places.push(place);
   return [
     places.map((place) => (fromMs + place * stepMs) / 1000),
-    ...series.map(({ values }) => places.map((place) => mean(values.slice(place, place + STEPS_PER_POINT)))),
+    ...series.map(({ values }) => places.map((place) => mean(values.slice(place, place + stepsPerPoint)))),
   ];
 }
 
@@ -65,11 +68,26 @@ function optionsFor(
     width,
     height: HEIGHT,
     legend: { show: false },
-    padding: [8, 18, 0, 0],
+    padding: [8, 30, 0, 0],
     cursor: { y: false, drag: { x: false, y: false }, points: { size: 7 } },
-    scales: { y: { range: (_, __, max) => [0, Math.max(1, (max ?? 0) * 1.1)] } },
+    scales: {
+      x: { range: (_, min, max) => [Math.min(min, max - MIN_SPAN_SECONDS), max] },
+      y: { range: (_, __, max) => [0, Math.max(1, (max ?? 0) * 1.1)] },
+    },
     axes: [
-      { ...axis, size: 26, grid: { show: false }, values: (_, times) => times.map(timeText), space: 70 },
+      {
+        ...axis,
+        size: 26,
+        grid: { show: false },
+        values: (_, times) =>
+          times.map((time) =>
+            formatTime(
+              time,
+              times.some((one) => one % 60 !== 0),
+            ),
+          ),
+        space: 90,
+      },
       {
         ...axis,
         size: 52,
@@ -83,7 +101,8 @@ function optionsFor(
       ...series.map(({ colour }) => ({
         stroke: colourOf(colour),
         width: 1.5,
-        points: { show: false },
+        // A single point makes no line.
+        points: { show: ({ data }: uPlot) => data[0].length === 1 },
         spanGaps: true,
         ...(colour === 'accent' ? { fill: colourOf('accent-soft') } : {}),
       })),
@@ -127,7 +146,7 @@ export function Chart(props: ChartProps) {
     <figure class="card chart">
       <figcaption>
         <h2>{title}</h2>
-        <span class="muted">{pointed.value === undefined ? 'now' : timeText(times[shown] ?? 0)}</span>
+        <span class="muted">{pointed.value === undefined ? 'now' : formatTime(times[shown] ?? 0, true)}</span>
         <ul>
           {series.map(({ name, colour }, index) => (
             <li key={name} class={colour}>

@@ -1,4 +1,4 @@
-/** All slots as a ring, in a shade for each group that owns some. */
+/** All slots as a ring, in a colour for each group that owns some. */
 
 import type { GroupSummary } from '../../api/status/summary.js';
 import { SLOT_COUNT } from '../../base/slots.js';
@@ -11,10 +11,14 @@ interface RingProps {
 
 const OUTER = 98;
 const INNER = 74;
-/** Neighbours differ, also with many groups. */
-const SHADES = 6;
+/** The style sheet has this many hues. None of them is red, which marks a group without a leader. */
+const HUES = 8;
 
-export const shadeOf = (position: number): string => `shade-${position % SHADES}`;
+/** The last group touches the first one on the ring, so it never gets the same hue. */
+export function chooseHue(position: number, count: number): string {
+  const isBesideFirst = position > 0 && position === count - 1 && position % HUES === 0;
+  return `hue-${isBesideFirst ? HUES / 2 : position % HUES}`;
+}
 
 /** A point on a circle; slot 0 is at the top. */
 function at(slot: number, radius: number): string {
@@ -46,7 +50,7 @@ export function Ring({ groups, chosen, onChoose }: RingProps) {
       {owners.map(({ id, leader, slotRanges = [] }, position) => (
         <path
           key={id}
-          class={`${leader === null ? 'leaderless' : shadeOf(position)} ${chosen === undefined || chosen === id ? '' : 'faded'}`}
+          class={`${leader === null ? 'leaderless' : chooseHue(position, owners.length)} ${chosen === undefined || chosen === id ? '' : 'faded'}`}
           d={slotRanges.map(({ from, to }) => segment(from, to)).join('')}
           onPointerEnter={() => onChoose(id)}
         />

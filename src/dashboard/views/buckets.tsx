@@ -1,9 +1,13 @@
-/** Each bucket with its policy: what it promises, where its data is, and what bounds it. */
+/** Each bucket with its size and its policy. Buckets that hold keys come first, the largest at the top. */
 
-import { formatCount } from '../../api/status/figures.js';
+import { formatBytes, formatCount } from '../../api/status/figures.js';
+import type { BucketUsage } from '../../api/status/key-details.js';
 import type { Bucket } from '../../api/status/overview.js';
 import { overview, rates } from '../cluster.js';
+import { usePolling } from '../polling.js';
 import { linkTo } from '../route.js';
+
+const USAGE_MS = 5000;
 
 const REPLICATIONS: Readonly<Record<string, string>> = {
   raft: 'One leader in each group orders all writes.',
@@ -37,7 +41,10 @@ function valueText(option: string, value: unknown): string {
   return option === 'ttl' && /^0(ms|s)?$/.test(String(value)) ? 'none' : String(value);
 }
 
-function BucketCard({ bucket }: { readonly bucket: Bucket }) {
+/** An empty eventual bucket still has the bytes of its tombstones, so the number of keys decides where it is known. */
+const isInUse = ({ keys, dataBytes = 0 }: BucketUsage): boolean => (keys ?? dataBytes) > 0;
+
+function BucketCard({ bucket, usage }: { readonly bucket: Bucket; readonly usage: BucketUsage }) {
   const { name, replication, linearizable, engine, keys } = bucket;
   const ability = overview.value?.verdict.buckets.find((one) => one.name === name)?.ability ?? '';
   const rate = rates.value?.buckets.find((one) => one.name === name);
@@ -48,6 +55,14 @@ function BucketCard({ bucket }: { readonly bucket: Bucket }) {
         <a href={linkTo('keys', name)}>{name}</a>
         <span class={`state ${ability === 'available' ? 'good' : 'bad'}`}>{ability}</span>
       </h2>
+      <p class={`usage ${isInUse(usage) ? '' : 'muted'}`}>
+        <span>
+          <strong>{formatCount(usage.keys)}</strong> {usage.keys === 1 ? 'key' : 'keys'}
+        </span>{' '}
+        <span>
+          <strong>{formatBytes(usage.dataBytes)}</strong> in all copies
+        </span>
+      </p>
       <p>
         <strong>{linearizable ? 'Linearizable' : 'Eventual'}</strong>{' '}
         <span class="muted">{REPLICATIONS[replication]}</span>
@@ -62,7 +77,7 @@ function BucketCard({ bucket }: { readonly bucket: Bucket }) {
           <dd>{engine}</dd>
         </div>
         <div>
-          <dt>keys</dt>
+          <dt>keys live</dt>
           <dd>{keys}</dd>
         </div>
         {options.map(([option, value]) => (
@@ -82,10 +97,30 @@ function BucketCard({ bucket }: { readonly bucket: Bucket }) {
 }
 
 export function BucketsView() {
+  const { value, failure } = usePolling<{ readonly buckets: readonly BucketUsage[] }>(
+    '/v1/cluster/usage',
+    USAGE_MS,
+  );
+  // The cards would jump if they were shown before their order is known.
+  if (value === undefined && failure === undefined)
+    return (
+      <p class="loading" role="status">
+        Counting keys …
+      </p>
+    );
+  const usages = new Map(value?.buckets.map((usage) => [usage.name, usage]));
+  const cards = (overview.value?.buckets ?? [])
+    .map((bucket) => ({ bucket, usage: usages.get(bucket.name) ?? { name: bucket.name } }))
+    .toSorted(
+      ({ usage: left }, { usage: right }) =>
+        Number(isInUse(right)) - Number(isInUse(left)) ||
+        (right.dataBytes ?? 0) - (left.dataBytes ?? 0) ||
+        (right.keys ?? 0) - (left.keys ?? 0),
+    );
   return (
     <div class="grid">
-      {(overview.value?.buckets ?? []).map((bucket) => (
-        <BucketCard key={bucket.name} bucket={bucket} />
+      {cards.map((card) => (
+        <BucketCard key={card.bucket.name} {...card} />
       ))}
     </div>
   );

@@ -1,184 +1,167 @@
-/** One key: its value as text or as bytes, when it expires, and what can be done with it. */
+/** One key: its type, size and TTL, its value or its elements, and what can be done with it. */
 import { useSignal } from '@preact/signals';
-import { useEffect, useMemo } from 'preact/hooks';
-import { formatAge, formatBytes } from '../../api/status/figures.js';
+import { useCallback, useEffect, useMemo } from 'preact/hooks';
+import type { JsonBytes } from '../../api/status/key-details.js';
 import type { Bucket } from '../../api/status/overview.js';
-import type { JsonBytes } from '../bytes.js';
-import type { StoredValue } from '../keys.js';
-import { OpenedKey } from '../opened-key.js';
+import { jsonOf, shorten } from '../bytes.js';
+import { areEqual, COLLECTIONS } from '../collection.js';
+import { OpenedKey, type StringContent } from '../opened-key.js';
+import { Alert, DeleteButton, FollowSwitch, TextField } from '../parts/controls.js';
+import { formatSize, formatTtl, TypeBadge, ValueField, ValueText } from '../parts/value.js';
+import { select } from '../route.js';
+import { CollectionView } from './collection.js';
 
-/** Text fields become slow with more. */
-const SHOWN_BYTES = 8 * 1024 * 1024;
+/** A text field blocks the page for seconds with more. */
+const MAX_EDITED_BYTES = 1024 * 1024;
+const TTL_HINT = '30s, 15m, 2h, 7d; 0 for none';
 
 interface KeyProps {
   readonly opened: OpenedKey;
 }
 
-function Facts({ stored: { sizeBytes, version, expiresAtMs } }: { readonly stored: StoredValue }) {
+function Facts({ opened }: KeyProps) {
+  const [facts, content] = [opened.facts.value, opened.content.value];
+  if (facts === undefined) return null;
+  const version = content.is === 'string' ? content.stored?.version : undefined;
+  const parts = [
+    formatSize(facts),
+    version ? `version ${version}` : '',
+    typeof facts.expiresAtMs === 'number' ? `expires in ${formatTtl(facts)}` : '',
+    facts.expiresAtMs === null ? 'does not expire' : '',
+  ];
   return (
     <p class="muted facts">
-      {formatBytes(sizeBytes)}, version {version}
-      {expiresAtMs === undefined
-        ? ', does not expire'
-        : `, expires in ${formatAge(expiresAtMs - Date.now())}`}
+      <TypeBadge type={facts.type} /> {parts.filter((part) => part !== '').join(', ')}
     </p>
   );
 }
 
-function ValueField({ opened }: KeyProps) {
-  const { draft, form, isText } = opened;
-  const isWrong = opened.bytes === undefined;
+function NewKey({ opened }: KeyProps) {
+  const { value: content } = opened.content;
   return (
     <>
-      <div class="head">
-        <label for="value">Value</label>
-        <fieldset class="choice">
-          <legend class="hidden">Show the value as</legend>
-          {(['text', 'hex'] as const).map((one) => (
-            <label key={one}>
-              <input
-                type="radio"
-                name="form"
-                checked={form.value === one}
-                disabled={one === 'text' && !isText}
-                onChange={() => opened.show(one)}
-              />{' '}
-              {one === 'text' ? 'Text' : 'Bytes'}
-            </label>
+      <p class="muted facts">There is no such key. Saving makes it.</p>
+      {opened.bucket.linearizable && (
+        <select
+          aria-label="Type"
+          value={content.is === 'collection' ? content.opened.collection.type : 'string'}
+          onChange={({ currentTarget }) => opened.chooseType(currentTarget.value)}
+        >
+          <option value="string">string</option>
+          {Object.entries(COLLECTIONS).map(([type, { title }]) => (
+            <option key={type} value={type}>
+              {title}
+            </option>
           ))}
-        </fieldset>
-      </div>
-      <textarea
-        id="value"
-        rows={14}
-        spellcheck={false}
-        aria-invalid={isWrong}
-        value={draft.value}
-        onInput={({ currentTarget }) => {
-          draft.value = currentTarget.value;
-        }}
-      />
-      {isWrong && <p class="failure">These are not hexadecimal digits in pairs.</p>}
-    </>
-  );
-}
-
-function TtlField({ opened: { ttl, stored } }: KeyProps) {
-  const present = stored?.expiresAtMs === undefined ? 'none' : 'unchanged';
-  return (
-    <label class="ttl">
-      Time to live{' '}
-      <input
-        placeholder={stored === undefined ? 'that of the bucket' : present}
-        title="30s, 15m, 2h, 7d; 0 for none"
-        value={ttl.value}
-        onInput={({ currentTarget }) => {
-          ttl.value = currentTarget.value;
-        }}
-      />
-    </label>
-  );
-}
-
-/** Deleting takes a second press, since nothing brings the key back. */
-function DeleteButton({ opened }: KeyProps) {
-  const isAsking = useSignal(false);
-  const ask = (wanted: boolean): void => {
-    isAsking.value = wanted;
-  };
-  if (!isAsking.value)
-    return (
-      <button type="button" class="quiet" onClick={() => ask(true)}>
-        Delete
-      </button>
-    );
-  return (
-    <>
-      <button
-        type="button"
-        class="danger"
-        disabled={opened.isBusy.value}
-        onClick={() => void opened.remove()}
-      >
-        Delete for good
-      </button>
-      <button type="button" class="quiet" onClick={() => ask(false)}>
-        Keep
-      </button>
-    </>
-  );
-}
-
-function LongValue({ opened }: KeyProps) {
-  return (
-    <div class="actions">
-      {(opened.stored?.sizeBytes ?? 0) <= SHOWN_BYTES && (
-        <button type="button" disabled={opened.isBusy.value} onClick={() => void opened.readWhole()}>
-          Show all of it
-        </button>
+        </select>
       )}
-      <button type="button" disabled={opened.isBusy.value} onClick={() => void opened.download()}>
-        Download
-      </button>
-      <DeleteButton opened={opened} />
-    </div>
+    </>
   );
 }
 
-function ValueForm({ opened }: KeyProps) {
+function DeleteKey({ opened }: KeyProps) {
+  return (
+    <DeleteButton label="Delete key" isBusy={opened.action.isBusy.value} onDelete={() => opened.remove()} />
+  );
+}
+
+function Download({ opened }: KeyProps) {
+  return (
+    <button type="button" disabled={opened.action.isBusy.value} onClick={() => void opened.download()}>
+      Download
+    </button>
+  );
+}
+
+/** The TTL and the deletion of a key whose value is not saved as a whole. */
+function KeyActions({ opened }: KeyProps) {
   return (
     <form
+      class="actions footer"
       onSubmit={(event) => {
         event.preventDefault();
-        void opened.save();
+        void opened.saveTtl();
       }}
     >
-      <ValueField opened={opened} />
-      <TtlField opened={opened} />
+      <TextField label="Time to live" text={opened.ttl} placeholder="such as 15m" title={TTL_HINT} />
+      <button type="submit" disabled={opened.action.isBusy.value || opened.ttl.value.trim() === ''}>
+        Set
+      </button>
+      <DeleteKey opened={opened} />
+    </form>
+  );
+}
+
+/** Drops a UTF-8 character that the end of a preview cuts in two, so that text is still shown as text. */
+function decodeStart(start: Uint8Array): JsonBytes {
+  const candidates = [0, 1, 2, 3].map((cut) => jsonOf(start.subarray(0, start.length - cut)));
+  return candidates.find((one) => typeof one === 'string') ?? jsonOf(start);
+}
+
+function StringView({ opened, content }: KeyProps & { readonly content: StringContent }) {
+  const { stored, draft } = content;
+  const isBusy = opened.action.isBusy.value;
+  if (stored !== undefined && stored.bytes === undefined)
+    return (
+      <>
+        <div class="preview">
+          <ValueText
+            preview={{ start: decodeStart(stored.start ?? new Uint8Array()), sizeBytes: stored.sizeBytes }}
+            isFormatted
+          />
+        </div>
+        <div class="actions">
+          {stored.sizeBytes <= MAX_EDITED_BYTES && (
+            <button type="button" disabled={isBusy} onClick={() => void opened.readWhole()}>
+              Show all of it
+            </button>
+          )}
+          <Download opened={opened} />
+        </div>
+        <KeyActions opened={opened} />
+      </>
+    );
+  const unchanged = stored?.expiresAtMs === undefined ? 'none' : 'unchanged';
+  return (
+    <form
+      class="stack"
+      onSubmit={(event) => {
+        event.preventDefault();
+        void opened.saveString(content);
+      }}
+    >
+      <ValueField label="Value" draft={draft} rows={14} />
+      <TextField
+        label="Time to live"
+        text={opened.ttl}
+        placeholder={stored === undefined ? 'that of the bucket' : unchanged}
+        title={TTL_HINT}
+      />
       <div class="actions">
-        <button type="submit" class="primary" disabled={opened.isBusy.value || opened.bytes === undefined}>
+        <button type="submit" class="primary" disabled={isBusy || draft.bytes.value === undefined}>
           Save
         </button>
-        {opened.stored !== undefined && (
-          <>
-            <button type="button" disabled={opened.isBusy.value} onClick={() => void opened.download()}>
-              Download
-            </button>
-            <DeleteButton opened={opened} />
-          </>
-        )}
+        {stored !== undefined && <Download opened={opened} />}
+        {stored !== undefined && <DeleteKey opened={opened} />}
       </div>
     </form>
   );
 }
 
 function KeyContent({ opened }: KeyProps) {
-  const { value: reading } = opened.reading;
-  if (reading.is === 'loading')
+  const { value: content } = opened.content;
+  if (content.is === 'loading')
     return (
       <p class="muted" role="status">
         Reading …
       </p>
     );
-  if (reading.is === 'failed')
-    return (
-      <p class="failure" role="alert">
-        {reading.message}
-      </p>
-    );
-  const { stored } = reading;
+  if (content.is === 'failed') return <Alert message={content.message} />;
+  if (content.is === 'string') return <StringView opened={opened} content={content} />;
   return (
     <>
-      {stored === undefined ? (
-        <p class="muted">There is no such key. Saving makes it.</p>
-      ) : (
-        <Facts stored={stored} />
-      )}
-      {stored !== undefined && stored.bytes === undefined ? (
-        <LongValue opened={opened} />
-      ) : (
-        <ValueForm opened={opened} />
-      )}
+      <CollectionView owner={opened} opened={content.opened} />
+      {opened.exists && <KeyActions opened={opened} />}
     </>
   );
 }
@@ -186,32 +169,48 @@ function KeyContent({ opened }: KeyProps) {
 interface EditorProps {
   readonly bucket: Bucket;
   readonly name: JsonBytes;
-  readonly onClose: () => void;
-  /** The key has come or gone. */
-  readonly onChange: () => void;
+  /** Called after the user has changed the key. */
+  readonly onChange: (name: JsonBytes) => void;
 }
 
 /** Each key gets an editor of its own. */
-export function KeyEditor({ bucket, name, onClose, onChange }: EditorProps) {
-  const opened = useMemo(() => new OpenedKey(bucket, name, onChange), []);
+export function KeyEditor({ bucket, name, onChange }: EditorProps) {
+  const opened = useMemo(() => new OpenedKey(bucket, name), []);
+  const isFollowing = useSignal(false);
   useEffect(() => {
-    const ending = new AbortController();
-    void opened.read(ending.signal);
-    return () => ending.abort();
-  }, [opened]);
-  const { isFailure, text } = opened.outcome.value;
+    opened.onChange = () => onChange(opened.name);
+  }, [onChange]);
+  useEffect(() => {
+    void opened.read();
+    return () => opened.close();
+  }, []);
+  // The key is followed as a prefix, which longer keys share.
+  const refresh = useCallback(async (keys: readonly JsonBytes[] | undefined) => {
+    if (keys?.some((key) => areEqual(key, opened.name)) !== false) await opened.refresh();
+  }, []);
+  const { isFailure, text } = opened.action.outcome.value;
   return (
-    <section class="card editor" aria-label={`Key ${opened.title}`}>
+    <section class="card editor stack" aria-label={`Key ${shorten(opened.title)}`}>
       <div class="head">
-        <h2>{opened.title === '' ? 'The empty key' : opened.title}</h2>
-        <button type="button" class="quiet" onClick={onClose}>
+        <h2>{opened.title === '' ? 'The empty key' : shorten(opened.title, 2000)}</h2>
+        <button type="button" class="quiet" onClick={() => select({ key: undefined })}>
           Close
         </button>
       </div>
-      <KeyContent opened={opened} />
-      <p role="status" class={isFailure ? 'failure' : 'muted'}>
+      <div class="head options">
+        {opened.exists ? <Facts opened={opened} /> : <NewKey opened={opened} />}
+        <FollowSwitch
+          label="Follow this key"
+          isOn={isFollowing}
+          bucket={bucket}
+          prefix={name}
+          onChange={refresh}
+        />
+      </div>
+      <p role="status" class={isFailure ? 'failure' : 'good'}>
         {text}
       </p>
+      <KeyContent opened={opened} />
     </section>
   );
 }

@@ -1,164 +1,126 @@
-/** Finds keys by how they begin, and opens one of them. What may be seen and changed is decided by the rights of the user. */
+/** Lists keys by prefix, and opens one of them. The rights of the user decide what can be seen and changed. */
 import { useSignal } from '@preact/signals';
-import { useEffect, useMemo } from 'preact/hooks';
+import { useCallback, useEffect, useMemo, useRef } from 'preact/hooks';
+import type { JsonBytes } from '../../api/status/key-details.js';
 import type { Bucket } from '../../api/status/overview.js';
-import { type JsonBytes, visibleKey } from '../bytes.js';
-import { overview } from '../cluster.js';
+import { parseKey, shorten, visibleKey } from '../bytes.js';
 import { KeySearch } from '../key-search.js';
-import { linkTo, route } from '../route.js';
+import { BucketSelect } from '../parts/bucket-select.js';
+import { Checkbox, FollowSwitch } from '../parts/controls.js';
+import { formatSize, TypeBadge } from '../parts/value.js';
+import { route, select } from '../route.js';
 import { KeyEditor } from './key-editor.js';
+import { Breadcrumbs, KeyList } from './key-list.js';
 
 /** The search begins this long after the last letter. */
 const TYPING_MS = 200;
 
-interface ListProps {
-  readonly search: KeySearch;
-  readonly opened: JsonBytes | undefined;
-  readonly onOpen: (key: JsonBytes) => void;
+function Changes({ search }: { readonly search: KeySearch }) {
+  const { value: changes } = search.changes;
+  return (
+    <section class="card hint" aria-label="Latest changes">
+      <h2>Latest changes</h2>
+      {changes.length === 0 && <p class="empty">No key has changed yet.</p>}
+      <table class="rows changed">
+        <tbody>
+          {changes.map(({ key, atMs, facts }, index) => (
+            <tr key={index}>
+              <td class="muted">{new Date(atMs).toLocaleTimeString()}</td>
+              <td>
+                <button type="button" onClick={() => select({ key: visibleKey(key) })}>
+                  {shorten(visibleKey(key))}
+                </button>
+              </td>
+              <td>
+                <TypeBadge type={facts.type} />
+              </td>
+              <td class="number muted">{formatSize(facts)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </section>
+  );
 }
 
-function KeyList({ search, opened, onOpen }: ListProps) {
-  const { keys, isBusy, failure, hasMore, prefix } = search;
-  const openedName = opened === undefined ? undefined : visibleKey(opened);
-  if (failure.value !== '')
-    return (
-      <p class="failure" role="alert">
-        {failure.value}
-      </p>
-    );
+function SearchForm({ prefix }: { readonly prefix: string }) {
   return (
-    <>
-      <ul class="keys" aria-busy={isBusy.value}>
-        {keys.value.map((key) => {
-          const name = visibleKey(key);
-          return (
-            <li key={name}>
-              <button type="button" aria-current={name === openedName} onClick={() => onOpen(key)}>
-                {name === '' ? <em>the empty key</em> : name}
-              </button>
-            </li>
-          );
-        })}
-      </ul>
-      {isBusy.value && (
-        <p class="muted" role="status">
-          Searching …
-        </p>
-      )}
-      {!isBusy.value && keys.value.length === 0 && (
-        <p class="empty">{prefix.value === '' ? 'This bucket is empty.' : 'No key begins like that.'}</p>
-      )}
-      {!isBusy.value && hasMore.value && (
-        <button type="button" onClick={() => void search.more()}>
-          Show more
+    <search>
+      <form
+        class="find"
+        onSubmit={(event) => {
+          event.preventDefault();
+          select({ key: visibleKey(parseKey(prefix)) });
+        }}
+      >
+        <input
+          type="search"
+          aria-label="Beginning of the key"
+          placeholder="Key, or how it begins"
+          autocapitalize="off"
+          spellcheck={false}
+          value={prefix}
+          onInput={({ currentTarget }) => select({ prefix: currentTarget.value }, 'replace')}
+        />
+        <button type="submit" title="Open exactly this key, also one that does not exist yet">
+          Open
         </button>
-      )}
-    </>
+      </form>
+    </search>
   );
 }
 
 /** Each bucket gets a browser of its own. */
 function Browser({ bucket }: { readonly bucket: Bucket }) {
-  const search = useMemo(() => new KeySearch(bucket), []);
-  const opened = useSignal<JsonBytes | undefined>(undefined);
-  const { prefix } = search;
+  const { prefix, key } = route.value;
+  const isFolded = useSignal(true);
+  const isFollowing = useSignal(false);
+  const search = useMemo(
+    () => new KeySearch(bucket, parseKey(prefix), isFolded.value),
+    [prefix, isFolded.value],
+  );
+  const update = useCallback((keys: readonly JsonBytes[] | undefined) => search.update(keys), [search]);
+  const list = useRef<HTMLElement>(null);
 
   useEffect(() => {
-    const timer = setTimeout(() => void search.begin(), prefix.value === '' ? 0 : TYPING_MS);
+    const isTyping = list.current?.querySelector('[type="search"]') === document.activeElement;
+    const timer = setTimeout(() => void search.reload(), isTyping ? TYPING_MS : 0);
     return () => {
       clearTimeout(timer);
       search.stop();
     };
-  }, [search, prefix.value]);
+  }, [search]);
 
   return (
-    <div class={`browser ${opened.value === undefined ? '' : 'opened'}`}>
-      <section class="card">
-        <search>
-          <form
-            class="find"
-            onSubmit={(event) => {
-              event.preventDefault();
-              opened.value = prefix.value;
-            }}
-          >
-            <input
-              type="search"
-              aria-label="Beginning of the key"
-              placeholder="Key, or how it begins"
-              autocapitalize="off"
-              spellcheck={false}
-              value={prefix.value}
-              onInput={({ currentTarget }) => {
-                prefix.value = currentTarget.value;
-              }}
-            />
-            <button type="submit" title="Open exactly this key, also one that does not exist yet">
-              Open
-            </button>
-          </form>
-        </search>
-        <KeyList
-          search={search}
-          opened={opened.value}
-          onOpen={(key) => {
-            opened.value = key;
-          }}
-        />
+    <div class={`browser ${key === undefined ? '' : 'opened'}`}>
+      <section class="card" ref={list} aria-label="List of keys">
+        <SearchForm prefix={prefix} />
+        <div class="head options">
+          <Checkbox label="Fold by :" isChecked={isFolded} />
+          <FollowSwitch
+            label="Follow live"
+            isOn={isFollowing}
+            bucket={bucket}
+            prefix={parseKey(prefix)}
+            onChange={update}
+          />
+        </div>
+        <Breadcrumbs prefix={prefix} />
+        <KeyList search={search} isFolded={isFolded.value} opened={key} />
       </section>
-      {opened.value === undefined ? (
+      {key !== undefined && (
+        <KeyEditor key={key} bucket={bucket} name={parseKey(key)} onChange={(name) => void update([name])} />
+      )}
+      {key === undefined && isFollowing.value && bucket.linearizable && <Changes search={search} />}
+      {key === undefined && !(isFollowing.value && bucket.linearizable) && (
         <section class="card empty hint">
           <p>Choose a key to see its value, or type a new one and press Enter.</p>
         </section>
-      ) : (
-        <KeyEditor
-          key={visibleKey(opened.value)}
-          bucket={bucket}
-          name={opened.value}
-          onClose={() => {
-            opened.value = undefined;
-          }}
-          onChange={() => void search.begin()}
-        />
       )}
     </div>
   );
 }
 
 export function KeysView() {
-  const buckets = overview.value?.buckets ?? [];
-  const name = route.value.bucket ?? 'default';
-  const bucket = buckets.find((one) => one.name === name);
-  return (
-    <>
-      <div class="head">
-        <label>
-          Bucket{' '}
-          <select
-            value={name}
-            onChange={({ currentTarget }) => {
-              location.hash = linkTo('keys', currentTarget.value);
-            }}
-          >
-            {bucket === undefined && <option value={name}>{name}</option>}
-            {buckets.map((one) => (
-              <option key={one.name} value={one.name}>
-                {one.name}
-              </option>
-            ))}
-          </select>
-        </label>
-        {bucket !== undefined && (
-          <span class="muted">
-            {bucket.linearizable ? 'linearizable' : 'eventual'}, {bucket.replication}, {bucket.engine}
-          </span>
-        )}
-      </div>
-      {bucket === undefined ? (
-        <p class="card empty">There is no bucket of this name.</p>
-      ) : (
-        <Browser key={name} bucket={bucket} />
-      )}
-    </>
-  );
+  return <BucketSelect>{(bucket) => <Browser key={bucket.name} bucket={bucket} />}</BucketSelect>;
 }

@@ -22,7 +22,7 @@ function matches({ node, state }: Row, words: readonly string[]): boolean {
 
 function NodeRow({ node, state }: Row) {
   const { id, leads, roles, zone, http, resp } = node;
-  const { requests, memoryBytes, dataBytes, connections, disk, startedAtMs } = figures.value.get(id) ?? {};
+  const { requests, rssBytes, dataBytes, connections, disk, startedAtMs } = figures.value.get(id) ?? {};
   const used = disk?.totalBytes === undefined ? undefined : 1 - (disk.freeBytes ?? 0) / disk.totalBytes;
   const isRunning = node.phase === 'serving';
   return (
@@ -48,7 +48,7 @@ function NodeRow({ node, state }: Row) {
         {isRunning ? formatBytes(dataBytes) : '–'}
       </td>
       <td data-name="Memory" class="number">
-        {isRunning ? formatBytes(memoryBytes) : '–'}
+        {isRunning ? formatBytes(rssBytes) : '–'}
       </td>
       <td data-name="Disk used" class="number">
         {isRunning && used !== undefined ? `${Math.round(100 * used)} %` : '–'}

@@ -2,14 +2,15 @@
 import { useSignal } from '@preact/signals';
 import { describeAbilities } from '../../api/status/abilities.js';
 import { formatBytes, formatCount, formatMs, plural } from '../../api/status/figures.js';
+import { type GroupMember, listMembers } from '../../api/status/member-states.js';
 import type { Overview } from '../../api/status/overview.js';
 import { describeMoving } from '../../api/status/progress.js';
-import type { GroupSummary } from '../../api/status/summary.js';
+import { countStepsBeforeStart } from '../../api/status/rate-series.js';
 import { overview, rates, ratesRefusal } from '../cluster.js';
 import { Chart } from '../parts/chart.js';
 import { Notice, WithCommands } from '../parts/notice.js';
 import { Progress } from '../parts/progress.js';
-import { Ring, shadeOf } from '../parts/ring.js';
+import { chooseHue, Ring } from '../parts/ring.js';
 
 function Troubles({ verdict, remarks }: Overview) {
   return (
@@ -105,7 +106,9 @@ function Charts() {
         <WithCommands text="Your user may not see rates and durations: that needs `+info`." />
       </p>
     );
-  const { fromMs, stepMs, reads, writes, errors, readMs, writeMs } = value;
+  const { stepMs, reads, writes, errors, readMs, writeMs } = value;
+  const skippedSteps = countStepsBeforeStart(value);
+  const fromMs = value.fromMs + skippedSteps * stepMs;
   const hasErrors = errors.some((count) => count > 0);
   return (
     <div class="charts">
@@ -114,9 +117,11 @@ function Charts() {
         {...{ fromMs, stepMs }}
         format={(count) => formatCount(count ?? undefined)}
         series={[
-          { name: 'reads', values: reads, colour: 'accent' },
-          { name: 'writes', values: writes, colour: 'ink' },
-          ...(hasErrors ? [{ name: 'errors', values: errors, colour: 'bad' } as const] : []),
+          { name: 'reads', values: reads.slice(skippedSteps), colour: 'accent' },
+          { name: 'writes', values: writes.slice(skippedSteps), colour: 'ink' },
+          ...(hasErrors
+            ? [{ name: 'errors', values: errors.slice(skippedSteps), colour: 'bad' } as const]
+            : []),
         ]}
       />
       <Chart
@@ -124,31 +129,39 @@ function Charts() {
         {...{ fromMs, stepMs }}
         format={formatMs}
         series={[
-          { name: 'reads', values: readMs.p99, colour: 'accent' },
-          { name: 'writes', values: writeMs.p99, colour: 'ink' },
+          { name: 'reads', values: readMs.p99.slice(skippedSteps), colour: 'accent' },
+          { name: 'writes', values: writeMs.p99.slice(skippedSteps), colour: 'ink' },
         ]}
       />
     </div>
   );
 }
 
-function lagOf({ lag }: GroupSummary): string {
-  const behind = Object.entries(lag ?? {}).filter(([, entries]) => entries > 0);
-  return behind.map(([node, entries]) => `${node} is ${formatCount(entries)} behind`).join(', ');
+function Member({ id, state }: GroupMember) {
+  if (state === undefined) return <li>{id}</li>;
+  return (
+    <li class={state === 'down' || state === 'failed' ? 'failure' : 'waiting'}>
+      {id} ({state})
+    </li>
+  );
 }
 
-function Groups({ groups }: Overview) {
+function Groups({ groups, nodes }: Overview) {
   const chosen = useSignal<number | undefined>(undefined);
   const choose = (group: number | undefined): void => {
     chosen.value = group;
   };
+  const nodesById = new Map(nodes.map((node) => [node.id, node]));
   const owners = groups
     .filter(({ slots }) => slots > 0)
-    .map((group, position) => ({ group, shade: group.leader === null ? 'leaderless' : shadeOf(position) }));
+    .map((group, position, { length }) => {
+      const members = listMembers(group, nodesById);
+      const hue = group.leader === null ? 'leaderless' : chooseHue(position, length);
+      const urgency = group.leader === null ? 2 : Number(members.some(({ state }) => state !== undefined));
+      return { group, members, hue, urgency };
+    });
   // Groups that need attention are the first ones.
-  const rows = owners.toSorted(
-    (left, right) => Number(left.group.leader !== null) - Number(right.group.leader !== null),
-  );
+  const rows = owners.toSorted((left, right) => right.urgency - left.urgency);
   return (
     <section class="card groups">
       <h2>Slots</h2>
@@ -169,7 +182,7 @@ function Groups({ groups }: Overview) {
               </tr>
             </thead>
             <tbody>
-              {rows.map(({ group, shade }) => (
+              {rows.map(({ group, members, hue }) => (
                 <tr
                   key={group.id}
                   class={chosen.value === group.id ? 'chosen' : ''}
@@ -177,13 +190,16 @@ function Groups({ groups }: Overview) {
                   onPointerLeave={() => choose(undefined)}
                 >
                   <th scope="row">
-                    <i class={`swatch ${shade}`} />
+                    <i class={`swatch ${hue}`} />
                     {group.name ?? group.id}
                   </th>
                   <td>{group.leader ?? <span class="failure">none</span>}</td>
-                  <td class="muted" title={lagOf(group)}>
-                    {group.members.join(' ')}
-                    {lagOf(group) !== '' && ' (catching up)'}
+                  <td>
+                    <ul class="members">
+                      {members.map((member) => (
+                        <Member key={member.id} {...member} />
+                      ))}
+                    </ul>
                   </td>
                   <td class="number">{group.slots}</td>
                 </tr>

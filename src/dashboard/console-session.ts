@@ -1,0 +1,88 @@
+/** The console's history. It outlives a visit to another view, but not the login: replies belong to the user who asked. */
+import { effect, signal } from '@preact/signals';
+import type { JsonBytes } from '../api/status/key-details.js';
+import type { Bucket } from '../api/status/overview.js';
+import { overview } from './cluster.js';
+import { splitArguments } from './command-line.js';
+import { Failure, messageOf, postJson, userName } from './http.js';
+import { bucketPath } from './keys.js';
+import { linkTo } from './route.js';
+
+const KEPT_EXCHANGES = 100;
+/** Old replies are dropped beyond this, because the page lays out all of them. */
+const KEPT_CHARACTERS = 512 * 1024;
+
+interface ConsoleReply {
+  readonly text: string;
+  readonly error?: string;
+}
+
+export interface Exchange extends ConsoleReply {
+  readonly id: number;
+  readonly bucket: string;
+  readonly line: string;
+}
+
+export const exchanges = signal<readonly Exchange[]>([]);
+export const isSending = signal(false);
+/** The commands since MULTI. Each request has a connection of its own, so they are sent together with EXEC. */
+export const transaction = signal<readonly (readonly JsonBytes[])[] | undefined>(undefined);
+let lastId = 0;
+
+export function clearConsole(): void {
+  exchanges.value = [];
+  transaction.value = undefined;
+}
+
+effect(() => {
+  userName();
+  clearConsole();
+});
+
+function selectBucket(name: JsonBytes | undefined): ConsoleReply {
+  const bucket = overview.value?.buckets.find((one) => one.name === name || String(one.id) === name);
+  if (bucket === undefined) throw new Error('The cluster has no such bucket.');
+  location.hash = linkTo('console', bucket.name);
+  return { text: 'OK' };
+}
+
+async function execute(bucket: Bucket, args: readonly JsonBytes[]): Promise<ConsoleReply> {
+  const name = typeof args[0] === 'string' ? args[0].toLowerCase() : '';
+  const queued = transaction.value;
+  if (queued === undefined && name === 'select') return selectBucket(args[1]);
+  if (queued === undefined ? name === 'multi' : name !== 'exec' && name !== 'discard') {
+    transaction.value = [...(queued ?? []), args];
+    return { text: queued === undefined ? 'OK' : 'QUEUED' };
+  }
+  transaction.value = undefined;
+  const { replies } = await postJson<{ readonly replies: readonly ConsoleReply[] }>(
+    bucketPath('console', bucket),
+    [...(queued ?? []), args],
+  );
+  // The errors of queued commands say why EXEC has failed.
+  const shown = replies.filter(({ error }, index) => error !== undefined || index === replies.length - 1);
+  return { ...shown[0], text: shown.map(({ text }) => text).join('\n') };
+}
+
+export async function send(bucket: Bucket, line: string): Promise<void> {
+  const user = userName();
+  isSending.value = true;
+  let reply: ConsoleReply;
+  try {
+    reply = await execute(bucket, splitArguments(line));
+  } catch (error) {
+    const isUnknown = error instanceof Failure && error.status === 0;
+    reply = {
+      text: `(error) ${messageOf(error)}${isUnknown ? '; the command may have run' : ''}`,
+      error: 'failed',
+    };
+  }
+  isSending.value = false;
+  if (user !== userName()) return;
+  const kept = [...exchanges.value, { ...reply, id: ++lastId, bucket: bucket.name, line }].slice(
+    -KEPT_EXCHANGES,
+  );
+  while (kept.length > 1 && kept.reduce((sum, { text }) => sum + text.length, 0) > KEPT_CHARACTERS)
+    kept.shift();
+  exchanges.value = kept;
+}

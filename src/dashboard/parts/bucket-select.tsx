@@ -1,0 +1,40 @@
+/** Chooses the bucket of a view. */
+import type { ComponentChildren } from 'preact';
+import type { Bucket } from '../../api/status/overview.js';
+import { overview } from '../cluster.js';
+import { linkTo, route } from '../route.js';
+
+/** `children` renders the view for the chosen bucket. */
+export function BucketSelect({ children }: { readonly children: (bucket: Bucket) => ComponentChildren }) {
+  const buckets = overview.value?.buckets ?? [];
+  const { view, bucket: name = 'default' } = route.value;
+  const bucket = buckets.find((one) => one.name === name);
+  return (
+    <>
+      <div class="head">
+        <label>
+          Bucket{' '}
+          <select
+            value={name}
+            onChange={({ currentTarget }) => {
+              location.hash = linkTo(view, currentTarget.value);
+            }}
+          >
+            {bucket === undefined && <option value={name}>{name}</option>}
+            {buckets.map((one) => (
+              <option key={one.name} value={one.name}>
+                {one.name}
+              </option>
+            ))}
+          </select>
+        </label>
+        {bucket !== undefined && (
+          <span class="muted">
+            {bucket.linearizable ? 'linearizable' : 'eventual'}, {bucket.replication}, {bucket.engine}
+          </span>
+        )}
+      </div>
+      {bucket === undefined ? <p class="card empty">There is no bucket of this name.</p> : children(bucket)}
+    </>
+  );
+}

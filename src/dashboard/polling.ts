@@ -1,0 +1,31 @@
+/** Fetches a JSON resource again and again while a view is shown. */
+import { useSignal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
+import { askJson, Failure, messageOf, pause } from './http.js';
+
+export interface Polled<Value> {
+  /** The latest value. It stays when a later request fails, unless the user has lost the right to it. */
+  readonly value?: Value | undefined;
+  readonly failure?: Failure;
+}
+
+export function usePolling<Value>(path: string, intervalMs: number): Polled<Value> {
+  const polled = useSignal<Polled<Value>>({});
+  useEffect(() => {
+    const ending = new AbortController();
+    const poll = async (): Promise<void> => {
+      for (; !ending.signal.aborted; await pause(intervalMs)) {
+        if (document.hidden && polled.peek().value !== undefined) continue;
+        try {
+          polled.value = { value: await askJson<Value>(path) };
+        } catch (error) {
+          const failure = error instanceof Failure ? error : new Failure(0, messageOf(error));
+          polled.value = { value: failure.status === 403 ? undefined : polled.peek().value, failure };
+        }
+      }
+    };
+    void poll();
+    return () => ending.abort();
+  }, [path, intervalMs]);
+  return polled.value;
+}

@@ -1,0 +1,140 @@
+/** Shows, edits, adds or deletes one element of a collection. */
+import { useEffect, useRef } from 'preact/hooks';
+import type { ElementJson } from '../../api/status/key-details.js';
+import { shorten, visibleKey } from '../bytes.js';
+import { COLLECTIONS, type CollectionType } from '../collection.js';
+import type { OpenedCollection } from '../opened-collection.js';
+import type { OpenedElement } from '../opened-element.js';
+import type { OpenedKey } from '../opened-key.js';
+import { DeleteButton, TextField } from '../parts/controls.js';
+import { ValueField, ValueText } from '../parts/value.js';
+
+/** A stream entry, which never changes, or a value that is too long to edit. */
+function ReadOnly({ value, fields = [], fieldCount = 0 }: ElementJson) {
+  if (value !== undefined)
+    return (
+      <div class="preview">
+        <ValueText preview={value} isFormatted />
+        <small>
+          This value is too long to edit here; <code>quoin get</code> prints it.
+        </small>
+      </div>
+    );
+  return (
+    <div class="elements hash">
+      <table>
+        <tbody>
+          {fields.map(([name, content], index) => (
+            <tr key={index}>
+              <td class="muted">
+                <ValueText preview={name} />
+              </td>
+              <td>
+                <ValueText preview={content} isFormatted />
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {fieldCount > fields.length && (
+        <p class="muted">{fieldCount - fields.length} more fields are not shown.</p>
+      )}
+    </div>
+  );
+}
+
+function Inputs({
+  type,
+  element: { element, draft, extra },
+}: {
+  readonly type: CollectionType;
+  readonly element: OpenedElement;
+}) {
+  const isNew = element === undefined;
+  return (
+    <>
+      {type === 'hash' && isNew && <TextField label="Field" text={extra} />}
+      {type === 'stream' && isNew && (
+        <TextField label="Fields" text={extra} placeholder='item tea note "no milk"' />
+      )}
+      {draft !== undefined && (
+        <ValueField label={type === 'set' || type === 'zset' ? 'Member' : 'Value'} draft={draft} rows={7} />
+      )}
+      {draft === undefined && !isNew && <ReadOnly {...element} />}
+      {type === 'zset' && <TextField label="Score" text={extra} />}
+    </>
+  );
+}
+
+interface EditorProps {
+  readonly owner: OpenedKey;
+  readonly opened: OpenedCollection;
+  readonly element: OpenedElement;
+}
+
+export function ElementEditor({ owner, opened, element }: EditorProps) {
+  const form = useRef<HTMLFormElement>(null);
+  useEffect(() => {
+    form.current?.scrollIntoView({ block: 'nearest' });
+  }, [element]);
+  const { type } = opened.collection;
+  const { one } = COLLECTIONS[type];
+  const name = element.element?.name;
+  const isBusy = owner.action.isBusy.value;
+  const isInvalid = element.draft !== undefined && element.draft.bytes.value === undefined;
+  const isPush = type === 'list' && name === undefined;
+  const close = (): void => {
+    opened.element.value = undefined;
+  };
+  const change = (message: string, write: () => Promise<void>): Promise<void> =>
+    owner.change(message, () => write().then(close));
+  return (
+    <form
+      ref={form}
+      class="element stack"
+      aria-label="Element"
+      onSubmit={(event) => {
+        event.preventDefault();
+        void change('Saved.', () => element.save());
+      }}
+    >
+      <h3>
+        {name === undefined ? (
+          `New ${one}`
+        ) : (
+          <>
+            {one} <span class="value">{shorten(visibleKey(name), 80)}</span>
+          </>
+        )}
+      </h3>
+      <Inputs type={type} element={element} />
+      <div class="actions">
+        {(name === undefined || element.draft !== undefined) && (
+          <button type="submit" class="primary" disabled={isBusy || isInvalid}>
+            {isPush ? 'Append' : 'Save'}
+          </button>
+        )}
+        {isPush && (
+          <button
+            type="button"
+            disabled={isBusy || isInvalid}
+            onClick={() => void change('Saved.', () => element.save(true))}
+          >
+            Prepend
+          </button>
+        )}
+        <button type="button" onClick={close}>
+          Cancel
+        </button>
+        {name !== undefined && (
+          <DeleteButton
+            key={visibleKey(name)}
+            label={`Delete ${one}`}
+            isBusy={isBusy}
+            onDelete={() => change('Deleted.', () => element.remove())}
+          />
+        )}
+      </div>
+    </form>
+  );
+}

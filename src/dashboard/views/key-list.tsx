@@ -1,0 +1,144 @@
+/** The folders and keys with a prefix, with the type, size and TTL of each key. */
+import { fromLatin1, parseKey, shorten, toLatin1, visibleKey } from '../bytes.js';
+import type { KeyRow } from '../key-folders.js';
+import type { KeySearch } from '../key-search.js';
+import type { KeyFacts } from '../keys.js';
+import { Alert } from '../parts/controls.js';
+import { formatSize, formatTtl, TypeBadge } from '../parts/value.js';
+import { select } from '../route.js';
+
+const MAX_BREADCRUMBS = 8;
+const MAX_SHOWN_BYTES = 200;
+
+const toVisible = (name: string): string => visibleKey(fromLatin1(name));
+
+/** Cuts before escaping, since a key may have 64 kB. The cut does not split a UTF-8 character. */
+function formatName(name: string): string {
+  if (name.length <= MAX_SHOWN_BYTES) return toVisible(name);
+  return `${toVisible(name.slice(0, MAX_SHOWN_BYTES).replace(/[\xc0-\xff][\x80-\xbf]*$/, ''))}…`;
+}
+
+export function Breadcrumbs({ prefix }: { readonly prefix: string }) {
+  const folders = prefix.split(':').slice(0, -1).slice(0, MAX_BREADCRUMBS);
+  if (folders.length === 0) return null;
+  return (
+    <div class="crumbs">
+      <button type="button" onClick={() => select({ prefix: '' })}>
+        All keys
+      </button>
+      {folders.map((folder, index) => (
+        <button
+          type="button"
+          key={index}
+          onClick={() => select({ prefix: `${folders.slice(0, index + 1).join(':')}:` })}
+        >
+          {shorten(folder, 30)}:
+        </button>
+      ))}
+    </div>
+  );
+}
+
+interface RowProps {
+  readonly row: KeyRow;
+  /** The breadcrumbs show this many bytes of the name. */
+  readonly hiddenBytes: number;
+  readonly facts: KeyFacts | undefined;
+  readonly isOpened: boolean;
+}
+
+function Row({ row: { name, count, isPartial }, hiddenBytes, facts, isOpened }: RowProps) {
+  const label = formatName(name.slice(hiddenBytes) || name);
+  if (count !== undefined)
+    return (
+      <tr class="folder">
+        <td colSpan={2}>
+          <button type="button" onClick={() => select({ prefix: toVisible(name) })}>
+            {label}
+          </button>
+        </td>
+        <td class="number muted">
+          {count.toLocaleString('en')}
+          {isPartial === true && '+'} keys
+        </td>
+        <td />
+      </tr>
+    );
+  return (
+    <tr class={isOpened ? 'chosen' : ''}>
+      <td>
+        <button
+          type="button"
+          aria-current={isOpened}
+          title={formatName(name)}
+          onClick={() => select({ key: toVisible(name) })}
+        >
+          {name === '' ? <em>the empty key</em> : label}
+        </button>
+      </td>
+      <td>
+        <TypeBadge type={facts?.type} />
+      </td>
+      <td class="number muted">{facts && formatSize(facts)}</td>
+      <td class="number muted">{facts && formatTtl(facts)}</td>
+    </tr>
+  );
+}
+
+interface ListProps {
+  readonly search: KeySearch;
+  readonly isFolded: boolean;
+  /** The open key, as `visibleKey` shows it. */
+  readonly opened: string | undefined;
+}
+
+export function KeyList({ search, isFolded, opened }: ListProps) {
+  const { rows, facts, isBusy, failure, hasMore, prefix } = search;
+  const openedName = opened === undefined ? undefined : toLatin1(parseKey(opened));
+  const hiddenBytes = isFolded ? prefix.lastIndexOf(':') + 1 : 0;
+  const isEmpty = !isBusy.value && !hasMore.value && failure.value === '' && rows.value.length === 0;
+  return (
+    <>
+      {rows.value.length > 0 && (
+        <div class="keys">
+          <table class="rows" aria-busy={isBusy.value}>
+            <thead>
+              <tr>
+                <th scope="col">Key</th>
+                <th scope="col">Type</th>
+                <th scope="col" class="number">
+                  Size
+                </th>
+                <th scope="col" class="number">
+                  TTL
+                </th>
+              </tr>
+            </thead>
+            <tbody>
+              {rows.value.map((row) => (
+                <Row
+                  key={`${row.count === undefined} ${row.name}`}
+                  {...{ row, hiddenBytes }}
+                  facts={facts.value.get(row.name)}
+                  isOpened={row.name === openedName}
+                />
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+      <Alert message={failure.value} />
+      {isBusy.value && (
+        <p class="muted searching" role="status">
+          Searching …
+        </p>
+      )}
+      {isEmpty && <p class="empty">{prefix === '' ? 'This bucket is empty.' : 'No key begins like that.'}</p>}
+      {!isBusy.value && hasMore.value && (
+        <button type="button" onClick={() => void search.more()}>
+          Show more
+        </button>
+      )}
+    </>
+  );
+}
