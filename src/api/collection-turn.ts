@@ -66,6 +66,7 @@ export async function awaitTurn(
   stopGuarding?.();
   clearTimeout(timer);
   signal?.removeEventListener('abort', end);
+  if (guard !== undefined) await node.channels.mapBarrier.wait();
   guard?.check();
   if (reply instanceof ErrorReply) throw errorOfReply(reply);
   return reply === READY;

@@ -1,5 +1,6 @@
 /** Watches for servers that wait for events, and changes as JSON: the same on all ways to a client. */
 import { QuoinError } from '../base/errors.js';
+import type { MapBarrier } from '../server/channels/map-barrier.js';
 import type { NodeServer } from '../server/types.js';
 import type { Watch, WatchEvent } from '../server/watches/watch.js';
 import type { BucketDescription } from '../store/types.js';
@@ -22,6 +23,7 @@ export function needsOfWatch({ bucket, prefix }: WatchedKeys): readonly Operatio
 export class EventStream {
   readonly #watch: Watch;
   readonly #guard: RightsGuard | undefined;
+  readonly #mapBarrier: MapBarrier | undefined;
   readonly #stopGuarding: (() => void) | undefined;
   #wake: () => void = () => {};
   #isClosed = false;
@@ -30,6 +32,7 @@ export class EventStream {
   constructor(node: NodeServer, { bucket, prefix, after }: WatchedKeys, guard?: RightsGuard) {
     this.#watch = node.watch(bucket, prefix, after, () => this.#wake());
     this.#guard = guard;
+    this.#mapBarrier = guard && node.channels.mapBarrier;
     this.#stopGuarding = guard?.onRevoked(() => this.#wake());
   }
 
@@ -38,6 +41,8 @@ export class EventStream {
    * caller has lost its rights.
    */
   async next(waitMs: number): Promise<readonly WatchEvent[]> {
+    let held = this.#mapBarrier?.wait();
+    if (held !== undefined) await held;
     const events = this.#take();
     if (events.length > 0 || this.#isClosed) return events;
     await new Promise<void>((resolve) => {
@@ -48,6 +53,8 @@ export class EventStream {
       };
     });
     this.#wake = () => {};
+    held = this.#mapBarrier?.wait();
+    if (held !== undefined) await held;
     return this.#take();
   }
 

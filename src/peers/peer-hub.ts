@@ -121,6 +121,8 @@ interface Source {
 }
 
 export class PeerHub {
+  /** The newest epoch in the frames of any peer. It is set before the messages of a frame are handled. */
+  newestEpoch = 0;
   readonly #env: Env;
   readonly #handlers: PeerHandlers;
   readonly #self: NodeId;
@@ -616,6 +618,7 @@ export class PeerHub {
       return false;
     // A suspicion remains: this frame may have been sent before the process died.
     if (header.epoch > known.epoch) known.epoch = header.epoch;
+    if (header.epoch > this.newestEpoch) this.newestEpoch = header.epoch;
     if (assembler !== undefined) known.deliveredAtMs = known.speaker.heardAtMs;
     if (isRelayed === true) return true;
     this.#relays.heard(header.from);

@@ -9,8 +9,10 @@ import { type ClientDuplexStream, type ClientReadableStream, Metadata } from '@g
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
+import type { ClusterMap } from '../../src/cluster/map.js';
 import { type ServedNode, serveNode } from '../../src/embed/serve.js';
 import { parseConfiguration } from '../../src/server/configuration/index.js';
+import { NodeLife } from '../../src/server/life.js';
 import { ALL_COMMANDS } from '../../src/store/registry.js';
 import { type Decoded, RespSocket } from '../support/resp-socket.js';
 import { clientOf } from './grpc/grpc-fixture.js';
@@ -307,6 +309,66 @@ test.each(KEY_CHANGES)('tracking and MULTI tell after %s only what their user ma
   if (!['-@all', 'off', 'DELUSER'].includes(rules)) expect(pushes).toContain('["invalidate",null]');
   queued.send('EXEC');
   expect((await readOutcome(queued)).includes('"secret"')).toBe(isAllowed);
+});
+
+describe('a node that sees a write before the change of the user', () => {
+  /** Changes the user and writes while the third node gets no maps, until it has noticed the write. */
+  async function writeBeforeMap(scene: Scene, rules: string, line: string): Promise<void> {
+    const { node } = nodes[2]!;
+    const delayed: (() => void)[] = [];
+    const adopt = Reflect.get(NodeLife.prototype, 'adoptMap');
+    const adopting = vi.spyOn(NodeLife.prototype, 'adoptMap').mockImplementation(function (
+      this: NodeLife,
+      map: ClusterMap,
+    ) {
+      if (this.parts.channels === node.channels) delayed.push(() => adopt.call(this, map));
+      else adopt.call(this, map);
+    });
+    const waiting = vi.spyOn(node.channels.mapBarrier, 'wait');
+    try {
+      await scene.change(rules);
+      waiting.mockClear();
+      const written = scene.write(line);
+      await vi.waitUntil(() => waiting.mock.calls.length > 0, DEADLINE);
+      adopting.mockRestore();
+      for (const resume of delayed) resume();
+      await written;
+    } finally {
+      adopting.mockRestore();
+      waiting.mockRestore();
+    }
+  }
+
+  test('takes no element for a blocked pop', async () => {
+    const scene = await Scene.open();
+    const socket = await scene.logIn();
+    const { outcome } = await startWaiting('wait', () => socket.command(...scene.toWords('BLPOP $u 0')));
+    await writeBeforeMap(scene, 'resetkeys', 'RPUSH $u secret');
+    expect(JSON.stringify(await outcome)).toContain('NOPERM');
+    expect(await scene.write('LLEN $u')).toBe(1);
+  });
+
+  test.each([
+    ['resetchannels', 'closed'],
+    ['+ping', 'secret'],
+  ])('gives a message to a subscriber according to %s', async (rules, expected) => {
+    const scene = await Scene.open();
+    const socket = await scene.logIn('SUBSCRIBE $u');
+    await writeBeforeMap(scene, rules, 'PUBLISH $u secret');
+    expect(await readOutcome(socket)).toContain(expected);
+  });
+
+  test('gives no change to a watch', async () => {
+    const scene = await Scene.open();
+    await scene.logIn();
+    const { position } = (await (await scene.fetch('/v1/watch/default?wait=30s')).json()) as {
+      position: string;
+    };
+    const path = `/v1/watch/default?prefix=$u&wait=60s&after=${encodeURIComponent(position)}`;
+    const { outcome } = await startWaiting('watch', () => scene.fetch(path));
+    await writeBeforeMap(scene, 'resetkeys', 'SET $u secret');
+    expect((await outcome).status).toBe(403);
+  });
 });
 
 test('a disabled user keeps a connection that waits for nothing, as in Redis', async () => {

@@ -80,16 +80,32 @@ export class ClientWait implements Completion, Route, WaitingCommand {
 
   /** Sends an attempt of the command to the store. */
   submit(request: Request): void {
-    this.#server.access.follow();
-    if (this.#failure === undefined) this.#server.node.submit(request);
-    else request.completion.complete(this.#failure);
+    this.#withCurrentRights(() => {
+      if (this.#failure === undefined) this.#server.node.submit(request);
+      else request.completion.complete(this.#failure);
+    });
   }
 
-  complete(result: Reply): void {
-    const pending = this.#pending;
-    this.#server.access.follow();
+  complete(reply: Reply): void {
     // A read takes nothing, so its result can still be withheld.
-    const reply = pending.isWrite ? result : (this.#failure ?? result);
+    if (this.#pending.isWrite) this.#reply(reply);
+    else this.#withCurrentRights(() => this.#reply(this.#failure ?? reply));
+  }
+
+  /** Calls back when all changes of users that this node has heard of are applied. */
+  #withCurrentRights(then: () => void): void {
+    const { node, access } = this.#server;
+    const proceed = (): void => {
+      access.follow();
+      then();
+    };
+    const held = node.channels.mapBarrier.wait();
+    if (held === undefined) proceed();
+    else void held.then(proceed);
+  }
+
+  #reply(reply: Reply): void {
+    const pending = this.#pending;
     const { session } = pending.owner;
     session.wait = undefined;
     session.lastActiveMs = performance.now();

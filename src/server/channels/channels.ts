@@ -24,17 +24,21 @@ import type { Pump } from '../../replication/pump.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
 import { replicationOf } from '../../store/replication/index.js';
 import { KeyspaceEvents, type KeyspaceEventsHost } from './keyspace-events.js';
+import { MapBarrier, type MapBarrierHost } from './map-barrier.js';
 import { type ChannelAnswer, type ChannelQuestion, channelAnswer, numberedQuestion } from './messages.js';
 import { type ChannelMessage, type SubscriptionKind, Subscriptions } from './subscriptions.js';
 
 /** Longer than a busy node is silent. */
 const ANSWER_WITHIN_MS = 2000;
+/** Approximate memory of a held message besides its bytes. */
+const HELD_MESSAGE_BYTES = 512;
 const NOTHING = { counts: [], names: [] };
 
 export interface ChannelsHost extends KeyspaceEventsHost {
   readonly self: NodeId;
   readonly time: Pick<ClusterTime, 'at'>;
-  readonly peers: Pick<PeerHub, 'boot' | 'sendMessage' | 'sendLarge' | 'queuedBytes'>;
+  readonly peers: Pick<PeerHub, 'boot' | 'sendMessage' | 'sendLarge' | 'queuedBytes'> &
+    MapBarrierHost['peers'];
   readonly membership: Pick<Membership, 'reachable'>;
   readonly pump: Pick<Pump, 'schedule'>;
 }
@@ -52,10 +56,14 @@ export class Channels implements MessageReceiver {
   /** The subscriptions of this node's clients. */
   readonly subscriptions = new Subscriptions();
   readonly events: KeyspaceEvents;
+  /** Messages pass it, and so do the results of blocked commands and watches. */
+  readonly mapBarrier: MapBarrier;
   readonly #host: ChannelsHost;
   /** By id, the oldest first. */
   readonly #open = new Map<number, OpenQuestion>();
   #lastId: number;
+  /** Bytes of the messages that wait at the barrier. */
+  #heldBytes = 0;
   #deadline: Timer | undefined;
   /** Nodes that have not answered in time, and nothing since. */
   readonly #late = new Set<NodeId>();
@@ -63,16 +71,32 @@ export class Channels implements MessageReceiver {
   constructor(host: ChannelsHost) {
     this.#host = host;
     this.#lastId = deriveRequestIdBase(host.peers.boot);
-    this.events = new KeyspaceEvents(host, this.subscriptions);
+    this.mapBarrier = new MapBarrier(host);
+    this.events = new KeyspaceEvents(host, this.subscriptions, this.mapBarrier);
   }
 
   /** Sends a message at once. Resolves to the number of subscribers that get it. Rejects with OVERLOADED. */
   async publish(channel: Buffer, payload: Buffer, isSharded = false): Promise<number> {
     const message: ChannelMessage = { channel, payload, isSharded };
     const answers = this.#ask({ ask: 'deliver', ...message });
-    let receivers = this.subscriptions.deliver(message);
+    const delivered = this.#deliver(message);
+    let receivers = typeof delivered === 'number' ? delivered : await delivered;
     for (const { counts } of await answers) receivers += counts[0] ?? 0;
     return receivers;
+  }
+
+  /** Gives a message to this node's subscribers, and returns their number. */
+  #deliver(message: ChannelMessage): number | Promise<number> {
+    const held = this.mapBarrier.wait();
+    if (held === undefined) return this.subscriptions.deliver(message);
+    const sizeBytes = message.channel.length + message.payload.length + HELD_MESSAGE_BYTES;
+    // The message is dropped, as it would be on its way to a slow node.
+    if (this.#heldBytes + sizeBytes > LIMITS.maxPeerChannelBytes) return 0;
+    this.#heldBytes += sizeBytes;
+    return held.then(() => {
+      this.#heldBytes -= sizeBytes;
+      return this.subscriptions.deliver(message);
+    });
   }
 
   /** The number of subscribers that each of these channels has in the cluster. */
@@ -115,7 +139,12 @@ export class Channels implements MessageReceiver {
     const { id, question } = decode(numberedQuestion, body);
     if (question.ask === 'events')
       void this.events.adopt(question).finally(() => this.#answer(from, id, NOTHING));
-    else this.#answer(from, id, this.#answerTo(question));
+    else if (question.ask === 'deliver') {
+      const answer = (count: number): void => this.#answer(from, id, { counts: [count], names: [] });
+      const delivered = this.#deliver(question);
+      if (typeof delivered === 'number') answer(delivered);
+      else void delivered.then(answer);
+    } else this.#answer(from, id, this.#answerTo(question));
   }
 
   #answer(to: NodeId, id: number, answer: Omit<ChannelAnswer, 'id'>): void {
@@ -134,8 +163,9 @@ export class Channels implements MessageReceiver {
     );
   }
 
-  /** The map may have other buckets. */
+  /** The map may have other buckets and users. */
   follow(): void {
+    this.mapBarrier.follow();
     void this.events.followAll();
   }
 
@@ -147,15 +177,14 @@ export class Channels implements MessageReceiver {
   /** Answers all open questions with what is known. */
   stop(): void {
     this.events.stop();
+    this.mapBarrier.abandon();
     this.#deadline?.cancel();
     for (const [id, question] of this.#open) this.#close(id, question);
   }
 
-  #answerTo(question: Exclude<ChannelQuestion, { ask: 'events' }>): Omit<ChannelAnswer, 'id'> {
+  #answerTo(question: Exclude<ChannelQuestion, { ask: 'events' | 'deliver' }>): Omit<ChannelAnswer, 'id'> {
     const { subscriptions } = this;
     switch (question.ask) {
-      case 'deliver':
-        return { counts: [subscriptions.deliver(question)], names: [] };
       case 'counts':
         return { counts: question.names.map((name) => subscriptions.countOf(question.of, name)), names: [] };
       case 'names':

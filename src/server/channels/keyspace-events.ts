@@ -17,6 +17,7 @@ import type { Watches } from '../watches/index.js';
 import { versionIn, type WatchPosition } from '../watches/position.js';
 import type { Watch, WatchEvent } from '../watches/watch.js';
 import { EventChoice, eventsOf } from './key-events.js';
+import type { MapBarrier } from './map-barrier.js';
 import type { SubscriptionKind, Subscriptions } from './subscriptions.js';
 
 /** A subscriber does not wait for longer than this for groups that do not answer. */
@@ -83,6 +84,11 @@ class FollowedBucket {
 
   #read(): void {
     if (this.isClosed) return;
+    const held = this.#events.mapBarrier.wait();
+    if (held !== undefined) {
+      void held.then(() => this.#read());
+      return;
+    }
     let events: readonly WatchEvent[];
     try {
       events = this.#watch.take();
@@ -111,14 +117,16 @@ class FollowedBucket {
 
 export class KeyspaceEvents {
   readonly host: KeyspaceEventsHost;
+  readonly mapBarrier: MapBarrier;
   readonly #subscriptions: Subscriptions;
   readonly #buckets = new Map<number, FollowedBucket>();
   #choice = EventChoice.parse('')!;
   #chosenAtMs = 0;
   #tidying: Timer | undefined;
 
-  constructor(host: KeyspaceEventsHost, subscriptions: Subscriptions) {
+  constructor(host: KeyspaceEventsHost, subscriptions: Subscriptions, mapBarrier: MapBarrier) {
     this.host = host;
+    this.mapBarrier = mapBarrier;
     this.#subscriptions = subscriptions;
   }
 

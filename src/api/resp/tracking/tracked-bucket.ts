@@ -88,6 +88,11 @@ export class TrackedBucket {
   }
 
   #take(): void {
+    const held = this.#node.channels.mapBarrier.wait();
+    if (held !== undefined) {
+      void held.then(() => this.#take());
+      return;
+    }
     this.#isTaking = false;
     let events: readonly WatchEvent[];
     try {
