@@ -75,7 +75,8 @@ const PROJECTS = [
   },
 ];
 
-const LONG = /\/test\/(sim|process\/(churn|damage|documented-examples|hosts|large-slot|released-data|stop))/;
+const LONG =
+  /\/test\/(sim|process\/(churn|damage|documented-examples|growing|log-nodes|large-slot|released-data|stop))/;
 const LISTED = [...QUICK_PROCESS_FILES, ...SHARED_CLUSTER_FILES, ...FULL_IN_PROCESS_FILES];
 
 function rank({ moduleId }: TestSpecification): number {

@@ -53,8 +53,9 @@ export const FULL_IN_PROCESS_FILES = [
   'test/protocol/anti-entropy/anti-entropy.test.ts',
 ];
 
-/** Files of the full tier that assert that no leader changes. They run one at a time, because load alone can start an election. */
+/** Files of the full tier that bound the number or the length of elections. They run one at a time, because load alone can start one. */
 export const SERIAL_PROCESS_FILES = [
+  'test/process/hosts.test.ts',
   'test/process/large-values.test.ts',
   'test/process/steady-leaders.test.ts',
 ];

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { newDirectory, ROOT } from './applications.js';
 
 /** The registry may be slow, and a build takes its time. */
-export const INSTALL_TIMEOUT_MS = 300_000;
+export const INSTALL_TIMEOUT_MS = 900_000;
 export const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund'];
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
