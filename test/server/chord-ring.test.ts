@@ -131,6 +131,25 @@ describe('a ring without a master', () => {
     expect(await world.run(nodes[3]!, ['DBSIZE'])).toBe(100);
   });
 
+  test.each([
+    ['holds keys', RING],
+    ['holds no keys', { ...RING, roles: ['coordinator'] }],
+  ] as const)('knows that its first node, which %s, has left when that one exits', async (_, first) => {
+    const world = new NodeWorld('first node leaves', 5);
+    const nodes: Node[] = [];
+    for (const number of world.machines.keys())
+      nodes.push(await world.start(number, number === 0 ? first : RING));
+    await world.until('they serve', () => nodes.every((node) => node.ready()));
+    await write(world, nodes[1]!, 0, 20);
+    await world.settled(nodes[1]!.removeNode('n1'));
+    await world.until('it has left', () => world.failures.has(0), 120_000);
+    // Only messages that are already under way arrive. A report that is repeated later may be too late.
+    await world.pass(20);
+    world.crash(0);
+    for (const node of nodes.slice(1))
+      expect(node.map()!.nodes.map(({ id }) => id)).toEqual(['n2', 'n3', 'n4', 'n5']);
+  });
+
   test('goes on with two of five nodes dead', async () => {
     const world = new NodeWorld('deaths', 5);
     const nodes = await world.startAll(RING);

@@ -4,12 +4,13 @@
  * (`ring-history.ts`). Nodes come and go as in a managed cluster, but without a vote: when the network splits, both parts
  * continue, and merge their maps afterwards.
  *
- * Changes are sent to the first reachable node, so that concurrent changes are rare. Correctness does not depend on this.
+ * Changes are sent to the first reachable node, so that concurrent changes are rare. Nodes that are leaving are passed over: one
+ * that decided the last step of its own departure would exit before the others know of it, and they would still wait for its records.
  */
 import { type Codec, decode, encode, record, u32, varint } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import type { ClusterMap } from '../../cluster/map.js';
-import { decodeMap } from '../../cluster/map-codec.js';
+import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
 import { RememberedAnswers } from '../../cluster/remembered-answers.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Hello } from '../../peers/hello.js';
@@ -94,15 +95,19 @@ export class ChordTopology extends ManagedTopology {
       }
       const changed = withChange(current, { id, change, by: self.id }, doAllKnow(current, digests, self.id));
       answers.remember(id, changed.answer);
+      // A node that holds nothing is removed in one step. It does not adopt that map, so gossip would never spread it.
+      if (!hasNode(changed.map, self)) broadcastMap(host, changed.map);
       host.onMap(changed.map);
       pending.answer(changed.answer);
     };
-    const firstReachable = (): NodeId =>
-      known.current?.nodes.find(({ id }) => id === self.id || peers.connected(id))?.id ?? self.id;
+    const findDecider = (): NodeId =>
+      known.current?.nodes.find(
+        ({ id, leaving }) => leaving !== true && (id === self.id || peers.connected(id)),
+      )?.id ?? self.id;
     const ringHost: TopologyHost = {
       ...host,
       cluster: { ...cluster, placement: 'ring' },
-      mapLeader: firstReachable,
+      mapLeader: findDecider,
       onMap: learn,
     };
     super(ringHost, { propose });
@@ -196,6 +201,12 @@ export class ChordTopology extends ManagedTopology {
     this.#askAllAtMs = nowMs + ASK_ALL_MS;
     return true;
   }
+}
+
+function broadcastMap({ peers, pump }: TopologyHost, map: ClusterMap): void {
+  const body = encodeMap(map);
+  for (const peer of peers.linkedIds()) peers.sendMessage(peer, MESSAGE.mapReply, 0, body);
+  pump.schedule();
 }
 
 /** `digests`: the last reports of other nodes. */
