@@ -16,6 +16,19 @@ afterAll(changeLimits({ retainedLogEntries: 0 }));
 const WRITES = 500;
 const KEY = 'n';
 
+test('a node gets the state of the cluster map back although the map does not change', async () => {
+  const world = new NodeWorld('idle map', 3);
+  const options = { checkpointIntervalMs: 200 };
+  const [node] = await world.startAll(options);
+  await world.settled(node!.createBucket({ ...DEFAULT_BUCKET, name: 'other' }));
+  await world.pass(1000);
+  world.crash(2, 'keep');
+  world.contents[2]!.wipe();
+  const restarted = await world.start(2, options);
+  await world.until('it votes again', () => restarted.groupStatus()[0]?.local?.voters.length === 3, 10_000);
+  await world.until('it is ready', () => restarted.ready(), 10_000);
+});
+
 test.each(['raft', 'mencius'] as const)(
   'groups of every replication go on, where %s decides the cluster map',
   async (first) => {

@@ -1,8 +1,8 @@
 /**
  * Asks other members who belongs to a group. This information is in the group's log and state, so a member that has lost its
- * state may not have it (`recovery.ts`). As long as the others have a leader, they admit the member again. If most members have
- * lost their states, none of them could lead. Each then asks the others, and a member that has its state, or has already received
- * an answer, replies.
+ * state may not have it (`recovery.ts`). Usually the leader's snapshot brings it back. But if most members have lost their
+ * states, the group can neither elect a leader nor commit the entry that a snapshot needs. So a member that gets no snapshot asks
+ * the others, and a member that has its state, or has already received an answer, replies.
  *
  * Invariant: an answer is as of the entry at which the asking member's log begins, or of a later one. All changes since then are
  * in the remaining log.
@@ -18,7 +18,7 @@ import type { ReplicaHost } from './replica-host.js';
 import { standstillOf } from './standstill.js';
 
 const ASK_INTERVAL_MS = 1000;
-/** After this number of election time-outs without a leader, there may never be one. */
+/** After this number of election time-outs without a snapshot, there may never be one. */
 const PATIENCE_ELECTION_TIMEOUTS = 4;
 /** A group without a leader for this long may never have one again. */
 const STANDSTILL_MS = 10_000;
@@ -55,6 +55,8 @@ export class MemberInquiry {
   #nextAskMs: number;
   /** Times at which other members last asked. */
   readonly #askedMs = new Map<NodeId, number>();
+  /** Nodes whose last request this member could not answer. */
+  readonly #unanswered = new Set<NodeId>();
 
   constructor(replica: InquiringReplica) {
     this.#replica = replica;
@@ -68,8 +70,8 @@ export class MemberInquiry {
     return env.clock.monotonicMs() + PATIENCE_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
   }
 
-  /** Records that there is a leader, which knows the members. */
-  hearsLeader(): void {
+  /** Delays the next request, because the leader's snapshot will name the members. */
+  postpone(): void {
     this.#nextAskMs = this.#patientUntilMs;
   }
 
@@ -79,7 +81,7 @@ export class MemberInquiry {
   }
 
   /** Whether this member has lost the list of members together with its state (`lostState` in `recovery.ts`). */
-  get #hasLostMembers(): boolean {
+  get hasLostMembers(): boolean {
     const { core, stateMissing, member } = this.#replica;
     const { voters, learners } = core.status().configuration;
     return stateMissing && voters.length === 0 && learners.includes(member);
@@ -91,9 +93,12 @@ export class MemberInquiry {
     return { index, term: this.#replica.termOf(index) };
   }
 
-  /** Asks all other nodes at intervals, if this member does not know who belongs to the group. */
+  /**
+   * Asks all other nodes at intervals while this member has no state, unless `postpone` is called. It asks also when its log names the
+   * members, because the request tells the others that its state is missing (`standstill`).
+   */
   tick(nowMs: number): void {
-    if (nowMs < this.#nextAskMs || !this.#hasLostMembers) return;
+    if (nowMs < this.#nextAskMs) return;
     this.#nextAskMs = nowMs + ASK_INTERVAL_MS;
     const question = encode(membersWanted, this.#logBase);
     for (const node of this.#host.peers.peerIds()) this.#send(node, MESSAGE.membersWanted, question);
@@ -104,14 +109,19 @@ export class MemberInquiry {
     this.#askedMs.set(from, this.#host.env.clock.monotonicMs());
     const { failed, core } = this.#replica;
     const known = failed ? undefined : core.membersSince(decode(membersWanted, body));
-    if (known !== undefined) this.#send(from, MESSAGE.membersGiven, encode(membersGiven, known));
+    if (known === undefined) {
+      this.#unanswered.add(from);
+      return;
+    }
+    this.#unanswered.delete(from);
+    this.#send(from, MESSAGE.membersGiven, encode(membersGiven, known));
   }
 
   /** Lets this member take part in the group without its state, because its log has everything that it has promised. */
   answered(from: NodeId, body: Buffer): void {
     const replica = this.#replica;
     const known = decode(membersGiven, body);
-    if (replica.failed || !this.#hasLostMembers || known.index < this.#logBase.index) return;
+    if (replica.failed || !this.hasLostMembers || known.index < this.#logBase.index) return;
     const { memberIds, env, pump } = this.#host;
     replica.guard(() => replica.core.foundMembers(known, memberIds.memberOf(from), env.clock.monotonicMs()));
     pump.markDirty(replica);
@@ -146,6 +156,7 @@ export class MemberInquiry {
       memberIds,
       lacksState: stateMissing,
       othersLackState: others.every((node) => this.#isAskedBy(node)),
+      isBehindOthers: others.length > 0 && others.every((node) => this.#unanswered.has(node)),
       away: others.filter((node) => !peers.connected(node)),
     });
   }

@@ -33,18 +33,18 @@ export function recoverGroup(options: RecoverOptions): ReplicaStart {
   const { self, engines, log, group, logNumber, founders, members, wanted } = options;
   const stored = engines.note(groupNoteName(logNumber));
   const note = stored && decodeGroupNote(group, stored);
-  if (note !== undefined && hasLeft(note) && log.group(logNumber).lastIndex() > 0) {
-    // The node stopped before it could remove the log too. The log cannot continue from such a state.
-    log.removeGroup(logNumber);
-  }
+  const isOutsider = note !== undefined && isWithoutMembership(note);
+  // An only member cannot get a state from others, so this can only be a log that the node was about to remove when it stopped.
+  if (isOutsider && members.length < 2 && log.group(logNumber).lastIndex() > 0) log.removeGroup(logNumber);
   const { compactedIndex } = log.group(logNumber).recovered;
-  const hasLostNotes = engines.note(LOST_NOTES_NOTE) !== undefined && log.group(logNumber).lastIndex() > 0;
+  const hasLog = log.group(logNumber).lastIndex() > 0;
+  const withoutState = `group ${group} has a log from index ${compactedIndex + 1} on but no state`;
+  // The store may be older than the node's admission, so the log may hold votes and acknowledged entries, and must be kept.
+  if (isOutsider && hasLog) return lostState(options, compactedIndex, withoutState);
   if (note === undefined) {
-    if (compactedIndex > 0 || hasLostNotes) {
-      const lost = `group ${group} has a log from index ${compactedIndex + 1} on but no state`;
-      return lostState(options, compactedIndex, lost);
-    }
     const isNewcomer = !founders.includes(self);
+    const canReplay = compactedIndex === 0 && !isNewcomer && engines.note(LOST_NOTES_NOTE) === undefined;
+    if (hasLog && !canReplay) return lostState(options, compactedIndex, withoutState);
     const configuration = isNewcomer ? { index: 0, configuration: NO_MEMBERS } : undefined;
     return { group, founders, members, configuration, appliedIndex: 0, stateMissing: isNewcomer, isNewcomer };
   }
@@ -146,7 +146,7 @@ function isOf(wanted: readonly MemberId[], configuration: Configuration | undefi
   return voters.length === wanted.length && voters.every((voter) => wanted.includes(voter));
 }
 
-/** Was the state dropped because this node has left the group? (`Replica.retire`) */
-function hasLeft({ stateMissing, configuration }: GroupNote): boolean {
+/** Returns whether the note was written after the node had left the group (`Replica.retire`), or before it got its first state. */
+function isWithoutMembership({ stateMissing, configuration }: GroupNote): boolean {
   return stateMissing && configuration !== undefined && areEqual(configuration, NO_MEMBERS);
 }

@@ -718,11 +718,15 @@ export abstract class Replica<Read>
   /** Requests the missing state from the leader. A leader without a state hands over to a member that may have it. */
   #seekState(nowMs: number): void {
     if (this.#state.isDropping) return;
-    if (this.#leading) this.#succession.toAny(nowMs);
-    else if (this.#leader !== undefined) {
-      this.inquiry.hearsLeader();
-      this.#snapshots.seek(this.#leader, nowMs);
-    } else this.inquiry.tick(nowMs);
+    if (this.#leading) {
+      this.#succession.toAny(nowMs);
+      return;
+    }
+    if (this.#leader !== undefined) this.#snapshots.seek(this.#leader, nowMs);
+    // A leader has no newer state to send if it cannot commit without this member, which must then learn that it votes.
+    const awaitsSnapshot = this.#snapshots.isReceiving || !this.inquiry.hasLostMembers;
+    if (this.#leader !== undefined && awaitsSnapshot) this.inquiry.postpone();
+    else this.inquiry.tick(nowMs);
   }
 
   #send({ to: member, message }: OutgoingMessage): void {

@@ -65,6 +65,10 @@ export class SnapshotTransfers {
     sender.begin(host.env.clock.monotonicMs());
   }
 
+  get isReceiving(): boolean {
+    return this.#receiver.isActive;
+  }
+
   isSendingTo(peer: NodeId): boolean {
     return this.#senders.has(peer);
   }

@@ -5,6 +5,7 @@
  * |---|---|
  * | the data, which this member has lost or never had | a member that has it, once it is running |
  * | the same, and no other member has it either | a backup |
+ * | the entries between the only remaining state and the start of the other members' logs | a backup |
  * | most of the members, which lost their disks before others could replace them | a backup, because decisions that only they knew are lost |
  */
 import { nodeIdOf } from '../../cluster/map.js';
@@ -20,18 +21,22 @@ export interface LeaderlessMember {
   readonly lacksState: boolean;
   /** Whether the other nodes of the group have lost their states too. */
   readonly othersLackState: boolean;
+  /** Whether the logs of all other nodes start after the entries that this member has. */
+  readonly isBehindOthers: boolean;
   /** Nodes of the group that cannot be reached. */
   readonly away: readonly NodeId[];
 }
 
 /** Returns undefined when the group may have a leader soon, or when absent members return. */
 export function standstillOf(member: LeaderlessMember): string | undefined {
-  const { configuration, memberIds, lacksState, othersLackState, away } = member;
+  const { configuration, memberIds, lacksState, othersLackState, isBehindOthers, away } = member;
   if (away.length > 0)
     return lacksState
       ? `this node waits for its data: start ${away.join(' or ')}, which may have it`
       : undefined;
   if (lacksState && othersLackState) return `no node has the data any more: ${RESTORE}`;
+  if (othersLackState && isBehindOthers)
+    return `only this node has the data, and the logs of the others no longer have the writes that it missed: ${RESTORE}`;
   for (const voters of [configuration.voters, configuration.outgoing]) {
     const lost = voters.filter((voter) => memberIds.nodeOf(voter) === undefined);
     if (lost.length > 0 && lost.length * 2 >= voters.length)

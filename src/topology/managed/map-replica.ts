@@ -92,6 +92,12 @@ export class MapReplica extends Replica<never> implements MapDecider {
     return new Map();
   }
 
+  /** The map may not change for a long time, and a member that has lost its state only accepts a snapshot of a later entry. */
+  protected override moveOn(): void {
+    const { commitIndex, lastIndex } = this.status();
+    if (commitIndex === lastIndex) this.core.propose(Buffer.alloc(0), this.host.env.clock.monotonicMs());
+  }
+
   protected override lead(): void {}
   override serveRead(): void {}
   override refuseRead(): void {}

@@ -60,6 +60,20 @@ test.each([RAFT, PRIMARY, MENCIUS])(
   },
 );
 
+test.each([RAFT, PRIMARY, MENCIUS])(
+  'a $replication group goes on when its leader stays while the others lose their states',
+  (protocol) => {
+    const world = worldOf({ seed: 'leader stays', protocol });
+    // The logs end where they begin, so the leader has no newer state to send until it commits again.
+    world.pass(1000);
+    const others = world.members.filter(({ replica }) => !replica.leading);
+    restart(others, others);
+    world.until('all have their states', () => world.members.every(({ replica }) => !replica.stateMissing));
+    expect(world.run('INCR', 'n')).toBe(WRITES + 1);
+    world.agree();
+  },
+);
+
 test.each([RAFT, PRIMARY, MENCIUS])('a $replication group without any state decides nothing', (protocol) => {
   const world = worldOf({ seed: 'no state', protocol });
   const [first, ...others] = world.members as [Member, Member, Member];

@@ -151,10 +151,24 @@ describe('what a replica starts from', () => {
     });
   });
 
-  test('is nothing where a node has left the group and stopped before its log was gone', () => {
+  test('is the log alone where the store is from before the node was admitted', () => {
+    const note = { stateMissing: true, configuration: NO_MEMBERS };
+    for (const compacted of [0, 4])
+      for (const stored of [{}, { note }, { note: { ...note, snapshotIndex: 0 } }]) {
+        const { recover, log } = found({ last: 9, compacted, ...stored });
+        expect(recover('n4')).toMatchObject({
+          appliedIndex: compacted,
+          stateMissing: true,
+          configuration: { configuration: { voters: [], learners: ['n4'] } },
+        });
+        expect([log.firstIndex(), log.lastIndex()]).toEqual([compacted + 1, 9]);
+      }
+  });
+
+  test('is nothing where an only member has left the group and stopped before its log was gone', () => {
     const note = { stateMissing: true, configuration: NO_MEMBERS };
     for (const compacted of [0, 4]) {
-      const { recover, log } = found({ last: 9, compacted, note });
+      const { recover, log } = found({ last: 9, compacted, note, members: ['n1'] });
       expect(recover()).toMatchObject({ appliedIndex: 0, stateMissing: true });
       expect([log.firstIndex(), log.lastIndex()]).toEqual([1, 0]);
     }

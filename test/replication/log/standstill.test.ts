@@ -9,6 +9,7 @@ function standstill(changes: Partial<LeaderlessMember>): string | undefined {
     memberIds: { nodeOf: (member) => (voters.includes(member) ? member.replace('@new', '') : undefined) },
     lacksState: false,
     othersLackState: false,
+    isBehindOthers: false,
     away: [],
     ...changes,
   });
@@ -23,6 +24,13 @@ test('a group whose members are up, or only away, needs nobody', () => {
 test('a member without data names those that may have it', () => {
   expect(standstill({ lacksState: true, away: ['n1', 'n3'] })).toContain('start n1 or n3');
   expect(standstill({ lacksState: true, othersLackState: true })).toContain('quoin restore');
+});
+
+test('the only member with data says so when the logs of the others start after its own', () => {
+  expect(standstill({ othersLackState: true })).toBeUndefined();
+  expect(standstill({ othersLackState: true, isBehindOthers: true })).toMatch(
+    /^only this node .*quoin restore/,
+  );
 });
 
 test('a group that has lost most of its members for good is named with them, also amid a change', () => {
