@@ -23,9 +23,10 @@
 import { createHash } from 'node:crypto';
 import { QuoinError } from '../base/errors.js';
 import { type KeyPlaces, SPREAD } from '../base/key-places.js';
-import { LIMITS } from '../base/limits.js';
 import { checksumOf, recordChecksum, recordDigest } from './checksum.js';
 import { RecordDamaged, shownKey } from './damage.js';
+import { bucketOfTable } from './table-names.js';
+import { isTruncatedKey, KEY_LENGTH_END } from './truncated-keys.js';
 import type { DiskWrite, EngineRecord, RecordSummary } from './types.js';
 
 const TOKEN_BYTES = 6;
@@ -108,6 +109,8 @@ function headBytesOf(flags: number): number {
 export interface StoredRecord {
   readonly key: Buffer;
   readonly record: EngineRecord;
+  /** The token and the checksum are those of a longer key (`truncated-keys.ts`). */
+  readonly isTruncated?: true;
 }
 
 /** `version`: known when the head is whole. */
@@ -136,9 +139,17 @@ export function decodeRecord(table: string, storedKey: Buffer, bytes: Buffer): S
   const { version, expiresAtMs, headBytes, longKeyBytes } = decodeHead(table, storedKey, bytes, bytes.length);
   const key = keyOf(storedKey, bytes, headBytes, longKeyBytes);
   const value = bytes.subarray(headBytes + longKeyBytes);
-  if (recordChecksum(key, value) !== bytes.readUInt32LE(1))
-    throw damaged(table, storedKey, 'fails its checksum', version);
-  return { key, record: { value, version, expiresAtMs } };
+  const record = { value, version, expiresAtMs };
+  if (recordChecksum(key, value) === bytes.readUInt32LE(1)) return { key, record };
+  // The hash in the database key proves that the disk has not changed the key.
+  const token = tokenOfDiskKey(storedKey);
+  if (
+    bucketOfTable(table) !== undefined &&
+    isTruncatedKey(token, key) &&
+    diskKey(token, key).equals(storedKey)
+  )
+    return { key, record, isTruncated: true };
+  throw damaged(table, storedKey, 'fails its checksum', version);
 }
 
 function keyOf(storedKey: Buffer, bytes: Buffer, headBytes: number, longKeyBytes: number): Buffer {
@@ -178,7 +189,7 @@ function summaryOf(
 /** Greatest number of bytes before the value in a stored record. */
 export function leadingBytesOf(storedKey: Buffer): number {
   return storedKey.length > TOKEN_BYTES + MAX_PLAIN_KEY_BYTES
-    ? MAX_HEAD_BYTES + LIMITS.maxKeyBytes
+    ? MAX_HEAD_BYTES + KEY_LENGTH_END
     : MAX_HEAD_BYTES;
 }
 

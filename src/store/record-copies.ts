@@ -21,6 +21,7 @@ import { asError } from '../base/errors.js';
 import { elementsIdOf, isOfElements } from '../base/key-places.js';
 import { LIMITS } from '../base/limits.js';
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../base/slots.js';
+import { isTruncatedKey, KEY_LENGTH_END } from '../engine/truncated-keys.js';
 import type { Engine, EngineRecord } from '../engine/types.js';
 import { typeOfStored } from './collections/stored-value.js';
 
@@ -171,13 +172,13 @@ export class GroupCopy implements RecordWatcher {
         return false;
       }
       lastToken = token;
-      this.#add(bucketId, key, record);
+      this.#add(bucketId, token, key, record);
       return true;
     });
     return isWhole;
   }
 
-  #add(bucketId: number, key: Buffer, record: EngineRecord): void {
+  #add(bucketId: number, token: number, key: Buffer, record: EngineRecord): void {
     const { throughVersion, logTimeMs, aheadMs } = this.#options;
     const { version, expiresAtMs } = record;
     if (
@@ -185,7 +186,9 @@ export class GroupCopy implements RecordWatcher {
       (expiresAtMs !== 0 && expiresAtMs <= logTimeMs && canBeLeftOut(bucketId, record))
     )
       return;
-    this.#write(FOLLOWED.base, bucketId, key, record, aheadMs);
+    // A truncated key gets back the least length that it had, so that a restore does not take it for a valid key.
+    const copiedKey = isTruncatedKey(token, key) ? Buffer.concat([key], key.length + KEY_LENGTH_END) : key;
+    this.#write(FOLLOWED.base, bucketId, copiedKey, record, aheadMs);
   }
 
   #write(tag: number, bucketId: number, key: Buffer, record: EngineRecord, aheadMs: number): void {
@@ -251,7 +254,7 @@ export class GroupCopy implements RecordWatcher {
     if (!this.#mayTake(bucketId, token)) return;
     this.#keep(() => {
       const record = engine.get(token, key);
-      if (record !== undefined) this.#add(bucketId, key, record);
+      if (record !== undefined) this.#add(bucketId, token, key, record);
     });
   }
 
@@ -260,7 +263,7 @@ export class GroupCopy implements RecordWatcher {
     if (this.#mayTake(bucketId, end - 1))
       this.#keep(() =>
         engine.scan(start, end, (token, key, record) => {
-          if (this.#mayTake(bucketId, token)) this.#add(bucketId, key, record);
+          if (this.#mayTake(bucketId, token)) this.#add(bucketId, token, key, record);
           return this.#blockedBytes <= this.#boundBytes;
         }),
       );

@@ -114,10 +114,14 @@ export class SalvagedFile {
       }
       let write: DiskWrite;
       try {
-        const { key, record } = decodeRecord(table, Buffer.from(part.key), Buffer.from(part.data()));
+        const { key, record, isTruncated } = decodeRecord(
+          table,
+          Buffer.from(part.key),
+          Buffer.from(part.data()),
+        );
         write = { token: tokenOfDiskKey(part.key), key, ...record };
         // No checksum protects the token.
-        if (places !== undefined && places.tokenOf(key) !== write.token) {
+        if (isTruncated !== true && places !== undefined && places.tokenOf(key) !== write.token) {
           gapFrom ??= nextToken;
           continue;
         }

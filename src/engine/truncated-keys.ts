@@ -1,0 +1,18 @@
+/**
+ * Scripts of earlier versions could write keys of any length. Engines kept only the first `length % KEY_LENGTH_END` bytes of such a
+ * key, with the token and the checksum of the whole one. No client can read the record, but it is not damage of the disk, so it must
+ * not stop a node or a backup.
+ */
+import { placesOf, SPREAD } from '../base/key-places.js';
+import { slotOfToken } from '../base/slots.js';
+
+/** The length of a key in memory has 17 bits. */
+export const KEY_LENGTH_END = 2 ** 17;
+/** Disk engines store a hash of keys from this length on. Without it a truncated key cannot be told from a damaged one. */
+const HASHED_KEY_BYTES = 1901;
+
+/** Returns whether an undamaged key of a bucket is only the beginning of the key that has this token. */
+export function isTruncatedKey(token: number, key: Buffer): boolean {
+  if (key.length < HASHED_KEY_BYTES) return false;
+  return [SPREAD, placesOf({ slot: slotOfToken(token) })].every((places) => places.tokenOf(key) !== token);
+}
