@@ -40,6 +40,7 @@ import type { Topology } from '../topology/topology.js';
 import { Backups } from './backup/index.js';
 import { Channels } from './channels/channels.js';
 import { hasGivenAll } from './cleaning.js';
+import { CollectionScrubber } from './collection-scrubber.js';
 import type { NodeConfiguration } from './configuration/types.js';
 import { Continuity } from './continuity.js';
 import { DamageLog } from './damage-log.js';
@@ -284,6 +285,7 @@ export class NodeParts {
       clock,
       engines,
       intervalMs: storage.scrubIntervalMs,
+      collections: new CollectionScrubber(this),
       onDamaged: (table, slot, error, isLost) => {
         logger.error({ table, slot, error: error.message }, 'a slot is damaged on the disk');
         const bucketId = bucketOfTable(table);

@@ -4,20 +4,27 @@
  *
  * Reading verifies the checksum of each record. Then the records of the slot are compared with its stored digest, which detects
  * records that have vanished from the disk or reappeared. A slot that is read in several portions is compared only if it has not
- * changed meanwhile.
+ * changed meanwhile. The keys of collections are passed on, to have their counts checked (`collection-scrubber.ts`).
  *
  * Invariant: the scrubber uses at most `SHARE` of the event loop's time, even if a round takes very long.
  */
 import { QuoinError } from '../base/errors.js';
+import { isOfElements } from '../base/key-places.js';
 import { firstTokenOfSlot, SLOT_COUNT } from '../base/slots.js';
 import type { EngineHost, StoredTable } from '../engine/engine-host.js';
+import { bucketOfTable } from '../engine/table-names.js';
+import { isTruncatedKey } from '../engine/truncated-keys.js';
 import type { RangeDigest } from '../engine/types.js';
 import type { Clock } from '../env/env.js';
+import { isMarked } from '../store/collections/stored-value.js';
 
 /** Largest fraction of the event loop's time. */
 const SHARE = 0.02;
 /** Amount that is read without a pause. */
 const PORTION_BYTES = 256 * 1024;
+/** Collections that are checked without a pause. */
+const PORTION_COLLECTIONS = 64;
+const BUSY_PAUSE_MS = 20;
 const NOTHING: RangeDigest = { digest: 0, count: 0 };
 /** Fraction of the interval after which the first round begins. */
 const SOON = 1 / 24;
@@ -29,6 +36,11 @@ export interface ScrubberOptions {
   readonly intervalMs: number;
   /** Called when a slot of a table is damaged or does not have the expected content. `isLost`: there is no intact copy of it in memory. */
   readonly onDamaged: (table: string, slot: number, error: Error, isLost: boolean) => void;
+  readonly collections: {
+    /** True while it cannot take further keys. */
+    readonly isBusy: boolean;
+    check(bucketId: number, key: Buffer): void;
+  };
 }
 
 export class Scrubber {
@@ -42,6 +54,10 @@ export class Scrubber {
   /** What the present slot held when its first portion was read, and what the portions so far hold. */
   #expected: RangeDigest = NOTHING;
   #found: RangeDigest = NOTHING;
+  /** Keys of the last portion that may have collections, and are not checked yet. */
+  readonly #unchecked: { readonly bucketId: number; readonly key: Buffer }[] = [];
+  /** The stored digest of such a slot counts the key at its full length, so it cannot be compared. */
+  #hasTruncatedKey = false;
   scrubbedBytes = 0;
   rounds = 0;
 
@@ -58,15 +74,21 @@ export class Scrubber {
 
   /** Reads one portion when it is due. Call it regularly. */
   tick(nowMs: number): void {
-    const { clock, engines, intervalMs } = this.#options;
+    const { clock, engines, intervalMs, collections } = this.#options;
     if (intervalMs === 0 || nowMs < this.#nextStepMs) return;
     if (this.#tables.length === 0) {
       if (nowMs < this.#nextRoundMs) return;
       this.#nextRoundMs = nowMs + intervalMs;
       this.#tables = [...engines.storedTables().keys()];
     }
+    if (collections.isBusy) {
+      this.#nextStepMs = nowMs + BUSY_PAUSE_MS;
+      return;
+    }
     const beganMs = clock.monotonicMs();
-    this.#step();
+    if (this.#unchecked.length === 0) this.#step();
+    for (const { bucketId, key } of this.#unchecked.splice(0, PORTION_COLLECTIONS))
+      collections.check(bucketId, key);
     const tookMs = clock.monotonicMs() - beganMs;
     this.#nextStepMs = beganMs + tookMs / SHARE;
   }
@@ -86,7 +108,7 @@ export class Scrubber {
     }
     try {
       const from = Math.max(this.#token, firstTokenOfSlot(this.#slot));
-      const isWhole = this.#read(table);
+      const isWhole = this.#read(table, bucketOfTable(name));
       this.#note(table, from, isWhole ? firstTokenOfSlot(this.#slot + 1) : this.#token);
       if (!isWhole) return;
       this.#verify(table);
@@ -102,11 +124,12 @@ export class Scrubber {
 
   #nextSlot(): void {
     this.#slot++;
+    this.#hasTruncatedKey = false;
     this.#token = firstTokenOfSlot(this.#slot);
   }
 
   /** Continues to read the present slot. Returns true at its end. */
-  #read({ engine, disk }: StoredTable): boolean {
+  #read({ engine, disk }: StoredTable, bucketId: number | undefined): boolean {
     let left = PORTION_BYTES;
     let lastToken = -1;
     let isWhole = true;
@@ -121,6 +144,9 @@ export class Scrubber {
           return false;
         }
         lastToken = token;
+        if (bucketId !== undefined && isTruncatedKey(token, key)) this.#hasTruncatedKey = true;
+        if (bucketId !== undefined && !isOfElements(bucketId) && isMarked(value))
+          this.#unchecked.push({ bucketId, key: Buffer.from(key) });
         left -= key.length + value.length;
         this.scrubbedBytes += key.length + value.length;
         return true;
@@ -146,7 +172,8 @@ export class Scrubber {
   }
 
   #verify(table: StoredTable): void {
-    if (table.disk !== undefined || table.engine.isCounting?.(this.#slot) === true) return;
+    if (table.disk !== undefined || this.#hasTruncatedKey || table.engine.isCounting?.(this.#slot) === true)
+      return;
     const now = this.#expectedOf(table);
     const hasChanged = now.digest !== this.#expected.digest || now.count !== this.#expected.count;
     if (!hasChanged && (now.digest !== this.#found.digest || now.count !== this.#found.count))

@@ -5,7 +5,9 @@
  */
 import { asError } from '../base/errors.js';
 import { unsealJson } from '../base/sealed-json.js';
+import { ClosedStore } from '../engine/closed-store.js';
 import { SIDE_ENGINES, type SideEngine } from '../engine/engines.js';
+import { dataFilePath } from '../engine/lmdb/data-file.js';
 import { findDamage, readNote } from '../engine/lmdb/find-damage.js';
 import { findSideDamage } from '../engine/rebuild-side.js';
 import { REDO_FILES_NOTE } from '../engine/redo-files.js';
@@ -16,6 +18,7 @@ import type { Disk } from '../env/env.js';
 import { newestNote } from '../log/end-note.js';
 import { ownerTag } from '../log/format.js';
 import { Salvage } from '../log/salvage.js';
+import { findMiscounts } from './verify-collections.js';
 
 export interface DamagedPlace {
   readonly file: string;
@@ -34,18 +37,12 @@ export interface StoppedNode {
 
 export type Checker = (node: StoppedNode) => readonly DamagedPlace[] | Promise<readonly DamagedPlace[]>;
 
-const CHECKERS: readonly Checker[] = [
-  checkSmallFiles,
-  checkLog,
-  checkStore,
-  checkSequentialFiles,
-  checkSideStores,
-];
+const CHECKERS: readonly Checker[] = [checkSmallFiles, checkLog, checkStores];
 
 export async function verify(node: StoppedNode): Promise<readonly DamagedPlace[]> {
-  const found: DamagedPlace[] = [];
-  for (const check of CHECKERS) found.push(...(await check(node)));
-  return found;
+  const found: (readonly DamagedPlace[])[] = [];
+  for (const check of CHECKERS) found.push(await check(node));
+  return found.flat();
 }
 
 /** The small files with their purposes. `isFirst` files exist from the first start on, and are reported when they are missing. */
@@ -122,25 +119,51 @@ function checkSequentialFiles({ disk, directory }: StoppedNode): readonly Damage
   });
 }
 
-async function checkSideStores({
-  disk,
-  directory,
-  openSideCopy,
-}: StoppedNode): Promise<readonly DamagedPlace[]> {
+function checkSideStore(
+  { disk, directory }: StoppedNode,
+  kind: SideEngine,
+  side: SideStore | undefined,
+): readonly DamagedPlace[] {
   const store = `${directory}/store`;
-  const found: DamagedPlace[] = [];
-  for (const kind of SIDE_ENGINES) {
-    if (!disk.exists(`${store}/${kind}`)) continue;
-    const side = await openSideCopy(store, kind);
-    try {
-      const note = (name: string): Buffer | undefined => readNote(disk, store, name);
-      for (const concerns of findSideDamage({ note }, kind, side))
-        found.push({ file: `${store}/${kind}`, offset: undefined, concerns });
-    } finally {
-      await side?.close();
-    }
+  const note = (name: string): Buffer | undefined => readNote(disk, store, name);
+  return findSideDamage({ note }, kind, side).map((concerns) => ({
+    file: `${store}/${kind}`,
+    offset: undefined,
+    concerns,
+  }));
+}
+
+function checkCollections(
+  { disk, directory }: StoppedNode,
+  sides: readonly SideStore[],
+): readonly DamagedPlace[] {
+  const file = `${directory}/store`;
+  if (!disk.exists(dataFilePath(file))) return [];
+  const store = new ClosedStore(disk, file, sides);
+  try {
+    return findMiscounts(store).map((concerns) => ({ file, offset: undefined, concerns }));
+  } finally {
+    store.close();
   }
-  return found;
+}
+
+async function checkStores(node: StoppedNode): Promise<readonly DamagedPlace[]> {
+  const store = `${node.directory}/store`;
+  const found = [checkStore(node), checkSequentialFiles(node)];
+  const sides: SideStore[] = [];
+  try {
+    for (const kind of SIDE_ENGINES) {
+      if (!node.disk.exists(`${store}/${kind}`)) continue;
+      const side = await node.openSideCopy(store, kind);
+      if (side !== undefined) sides.push(side);
+      found.push(checkSideStore(node, kind, side));
+    }
+    const damage = found.flat();
+    // Damaged records would look like lost elements.
+    return damage.length > 0 ? damage : checkCollections(node, sides);
+  } finally {
+    for (const side of sides) await side.close();
+  }
 }
 
 /** Returns '' when the incarnation is unknown. */

@@ -66,6 +66,7 @@ import { quoinOpenBucket } from './commands/quoin-open-bucket.js';
 import { quoinPlace } from './commands/quoin-place.js';
 import { quoinPut } from './commands/quoin-put.js';
 import { quoinRange } from './commands/quoin-range.js';
+import { quoinRecount } from './commands/quoin-recount.js';
 import { quoinSize } from './commands/quoin-size.js';
 import { quoinSlotCount } from './commands/quoin-slot-count.js';
 import { quoinSlotKeys } from './commands/quoin-slot-keys.js';
@@ -179,6 +180,7 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinLock,
   quoinUnlock,
   quoinPlace,
+  quoinRecount,
   ...PIECE_COMMANDS,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,

@@ -77,12 +77,24 @@ export interface RetentionKeeperOptions {
   readonly remove?: RemoveKey;
 }
 
+/** One deletion of garbage: `quoin.expire` with this key and version frees about `sizeBytes`. */
+export interface GarbageSlice {
+  readonly key: Buffer;
+  readonly version: number;
+  readonly sizeBytes: number;
+}
+
 /** The elements of a bucket's collections, which count against its bound. */
 export interface ElementMemory {
   /** Without those of removed collections. */
   usedBytes(): number;
   /** Memory of the elements that go with a key. */
   bytesUnder(stored: Buffer): number;
+  /** The elements of removed collections that are not deleted yet. */
+  readonly garbage: {
+    readonly sizeBytes: number;
+    slices(slots: ReadonlySet<number>): Iterable<GarbageSlice>;
+  };
 }
 
 export type RemoveKey = (key: Buffer, version: number, expiresAtMs: number) => boolean;

@@ -46,6 +46,7 @@ class Scrubbed {
     clock: { monotonicMs: () => this.nowMs },
     engines: { storedTables: () => this.tables },
     intervalMs: INTERVAL_MS,
+    collections: { isBusy: false, check: () => {} },
     onDamaged: (table, slot, _error, isLost) => this.found.push(`${table}/${slot}/${isLost}`),
   });
 

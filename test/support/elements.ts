@@ -1,11 +1,26 @@
 /** The elements of collections in a state machine under test. */
 import { elementsIdOf } from '../../src/base/key-places.js';
+import { TOKEN_END } from '../../src/base/slots.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import { bytes, command, type TestMachine } from './test-machine.js';
 
 /** Includes invisible elements that are not removed yet. */
 export function elementCount({ engines }: TestMachine, bucketId = 0): number {
   return engines.engines.get(elementsIdOf(bucketId))?.keyCount() ?? 0;
+}
+
+/** Removes elements of the current bucket behind the back of their collections. */
+export function loseElements(
+  { engines, bucketId }: TestMachine,
+  isLost: (key: Buffer, value: Buffer) => boolean,
+): void {
+  const engine = engines.engines.get(elementsIdOf(bucketId));
+  const lost: (readonly [number, Buffer])[] = [];
+  engine?.scan(0, TOKEN_END, (token, key, { value }) => {
+    if (isLost(key, value)) lost.push([token, Buffer.from(key)]);
+    return true;
+  });
+  for (const [token, key] of lost) engine?.remove(token, key);
 }
 
 /** What a leader does from time to time. Returns how many entries it took. */

@@ -50,7 +50,10 @@ export function addVerifyCommand(program: Command, context: CliContext): void {
     .description("check a stopped node's files; exit 1 and a line for each damage")
     .argument('<dir>', 'data directory of the node (node.dataDir)')
     .option('--json', 'print a JSON object')
-    .addHelpText('after', '\nExamples:\n  $ quoin verify .quoin/n1\n  $ quoin verify /var/lib/quoin --json')
+    .addHelpText(
+      'after',
+      '\nA collection whose count disagrees with its elements is corrected in the running cluster: by scrubbing, or at once by\nQUOIN.RECOUNT KEY.\n\nExamples:\n  $ quoin verify .quoin/n1\n  $ quoin verify /var/lib/quoin --json',
+    )
     .action(async (directory: string, { json }: VerifyOptions) => {
       if (!existsSync(`${directory}/node.json`) && !existsSync(`${directory}/log`))
         throw new QuoinError('FOREIGN_DIRECTORY', `${directory} is not the data directory of a node`);

@@ -10,6 +10,9 @@
  * The groups of a node share a bucket's engine, and the same groups may be distributed differently on other nodes. Each leader
  * removes its group's share of the excess, and as much as its own writes add. Together they remove about the required amount.
  *
+ * The elements of removed collections do not count as used, but they take memory until they are deleted. A write that needs this
+ * memory is preceded by their deletion, so they cannot pile up faster than they go.
+ *
  * An engine has a limit of its own, independent of the bucket's. Close to it writes are denied before they enter the log.
  *
  * If a command uses a key that was idle for too long, the removal of that key precedes the command in the log, so idle time is
@@ -22,6 +25,7 @@
  * Differences from Redis: writes to a full bucket count at their full size until they are applied, even if they overwrite a
  * value. If removals cannot keep up for the moment, a write is given back as overloaded instead of waiting.
  */
+import { elementsIdOf } from '../../base/key-places.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { keyCount, keyIndex, shapeOf } from '../../store/command-keys.js';
 import { commandById, registeredCommand } from '../../store/registry.js';
@@ -48,6 +52,8 @@ export type Admission = 'admitted' | 'denied' | 'overloaded';
 interface UnderWay {
   growthBytes: number;
   removedBytes: number;
+  /** Size of the garbage that is about to be deleted. */
+  collectedBytes: number;
   /** Keys that are about to be removed, as latin-1 strings. */
   readonly removed: Set<string>;
 }
@@ -57,6 +63,7 @@ interface BatchPart {
   readonly bucketId: number;
   growthBytes: number;
   removedBytes: number;
+  collectedBytes: number;
   readonly removed: string[];
 }
 
@@ -71,6 +78,7 @@ export interface RemovingReplica {
 }
 
 const EVICT = registeredCommand('quoin.evict');
+const EXPIRE = registeredCommand('quoin.expire');
 
 /** Limit of removal commands before one small write, and of keys in each. A large write may need more commands. */
 const MAX_COMMANDS_PER_LOOK = 16;
@@ -83,6 +91,8 @@ const MARGIN = 1 / 1024;
 const HARD_LINE = 1.02;
 /** The fraction of the remaining room that a group may use while other groups exceed their shares. */
 const LEAST_SHARE = 1 / 8;
+/** A write deletes up to this multiple of its size in garbage. It is large because short elements take more than their arguments. */
+const GARBAGE_PER_GROWTH = 16;
 /** Number of records that are moved after each entry and in each tick when memory is unused. */
 const TIDY_RECORDS = 1024;
 
@@ -168,7 +178,30 @@ export class RetentionUpkeep {
     if (admission !== 'admitted') return admission;
     this.#of(bucketId).growthBytes += growthBytes;
     this.#partOf(bucketId).growthBytes += growthBytes;
+    this.#collectGarbage(bucketId, keeper, growthBytes);
     return 'admitted';
+  }
+
+  /** Puts deletions of garbage into the log while the garbage and the writes in flight would take the bucket over its limit. */
+  #collectGarbage(bucketId: number, keeper: RetentionKeeper, growthBytes: number): void {
+    const garbage = keeper.elements?.garbage;
+    if (garbage === undefined || garbage.sizeBytes === 0) return;
+    const underWay = this.#of(bucketId);
+    const excessBytes =
+      keeper.usedBytes() + garbage.sizeBytes + underWay.growthBytes - keeper.policy.maxMemoryBytes;
+    // The work before one write is proportional to its size.
+    const wantedBytes = Math.min(excessBytes, underWay.collectedBytes + GARBAGE_PER_GROWTH * growthBytes);
+    if (wantedBytes <= underWay.collectedBytes) return;
+    let passedBytes = 0;
+    for (const slice of garbage.slices(this.#machine.slots)) {
+      passedBytes += slice.sizeBytes;
+      // The first slices are already in the log.
+      if (passedBytes <= underWay.collectedBytes) continue;
+      underWay.collectedBytes += slice.sizeBytes;
+      this.#partOf(bucketId).collectedBytes += slice.sizeBytes;
+      this.#replica.addRemovals(elementsIdOf(bucketId), EXPIRE, [slice]);
+      if (underWay.collectedBytes >= wantedBytes) return;
+    }
   }
 
   /** Removes a key that has been idle for too long before the command that uses it. */
@@ -287,11 +320,12 @@ export class RetentionUpkeep {
 
   /** Called when a batch is applied, or was not accepted. */
   settle(batch: BatchUpkeep): void {
-    for (const { bucketId, growthBytes, removedBytes, removed } of batch) {
+    for (const { bucketId, growthBytes, removedBytes, collectedBytes, removed } of batch) {
       const underWay = this.#underWay.get(bucketId);
       if (underWay === undefined) continue;
       underWay.growthBytes -= growthBytes;
       underWay.removedBytes -= removedBytes;
+      underWay.collectedBytes -= collectedBytes;
       for (const name of removed) underWay.removed.delete(name);
     }
   }
@@ -305,7 +339,7 @@ export class RetentionUpkeep {
   #of(bucketId: number): UnderWay {
     let underWay = this.#underWay.get(bucketId);
     if (underWay === undefined) {
-      underWay = { growthBytes: 0, removedBytes: 0, removed: new Set() };
+      underWay = { growthBytes: 0, removedBytes: 0, collectedBytes: 0, removed: new Set() };
       this.#underWay.set(bucketId, underWay);
     }
     return underWay;
@@ -314,7 +348,7 @@ export class RetentionUpkeep {
   #partOf(bucketId: number): BatchPart {
     let part = this.#gathered.find((candidate) => candidate.bucketId === bucketId);
     if (part === undefined) {
-      part = { bucketId, growthBytes: 0, removedBytes: 0, removed: [] };
+      part = { bucketId, growthBytes: 0, removedBytes: 0, collectedBytes: 0, removed: [] };
       this.#gathered.push(part);
     }
     return part;

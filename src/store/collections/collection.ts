@@ -18,7 +18,8 @@ import type { EngineRecord, OrderVisitor } from '../../engine/types.js';
 import type { KeySpace } from '../command.js';
 import type { JoinedStrings } from '../pieces/joined-strings.js';
 import type { ErrorReply } from '../reply.js';
-import { type CollectionId, ownerKey, sectionPrefix } from './element-keys.js';
+import { findCountedRange } from './element-count.js';
+import { type CollectionId, collectionPrefix, ownerKey, sectionPrefix } from './element-keys.js';
 import { NAME_TOO_LONG, NO_COLLECTIONS, WRONG_TYPE } from './refusal.js';
 import { type CollectionHead, type CollectionType, headIn, storedHead } from './stored-value.js';
 
@@ -144,8 +145,19 @@ export class Collection implements CollectionHead {
     if (!this.elements.has(name)) this.elements.write(name, this.#key, 0);
   }
 
+  /** Returns the number of stored elements, which `count` equals unless elements were lost (`recount.ts`). */
+  countElements(): number {
+    const prefix = collectionPrefix(this.slot, this.id);
+    const { from, to } = findCountedRange(this);
+    return (
+      this.elements.rankOf(Buffer.concat([prefix, to])) - this.elements.rankOf(Buffer.concat([prefix, from]))
+    );
+  }
+
   /** To be called once, after all changes. */
   save(): void {
+    // The count was too low, and a negative one cannot be stored.
+    if (this.count < 0) this.count = this.countElements();
     if (this.count === 0 && this.type !== 'stream') this.#keyspace.remove(this.#key);
     else this.#keyspace.putStored(this.#key, storedHead(this), this.expiresAtMs);
   }

@@ -13,7 +13,8 @@
  * No name or value has the slot, because a restore may put the records into another one.
  *
  * An id is the version of the command that has created the collection, and a number among those that the same command has created. The
- * pieces of a string (`pieces/pieced-string.ts`) have an id whose highest bit is set, which no version reaches.
+ * pieces of a string (`pieces/pieced-string.ts`) have an id whose highest bit is set, which no version reaches. A restored
+ * collection has a random id with the next bit set.
  */
 import { slotPrefix } from '../../base/key-places.js';
 import { type KeyRange, rangeOf } from '../../base/key-range.js';
@@ -23,7 +24,7 @@ export type CollectionId = Buffer;
 
 export const ID_BYTES = 10;
 const ID_AT = 2;
-const SECTION_AT = ID_AT + ID_BYTES;
+export const SECTION_AT = ID_AT + ID_BYTES;
 export const NAME_AT = SECTION_AT + 1;
 
 const FOR_ALL = Buffer.from([0]);
@@ -49,6 +50,13 @@ const OF_PIECES = 0x80;
 /** Returns the id that the pieces of a string get in place of this one. */
 export function asIdOfPieces(id: CollectionId): CollectionId {
   return Buffer.concat([Buffer.from([id[0]! | OF_PIECES]), id.subarray(1)]);
+}
+
+const RESTORED = 0x40;
+
+/** Turns random bytes into an id that no command assigns. */
+export function toRestoredId(random: Buffer): CollectionId {
+  return Buffer.concat([Buffer.of(RESTORED | (random[0]! % RESTORED)), random.subarray(1, ID_BYTES)]);
 }
 
 /** Returns whether this is the key of a piece of a string, or of the note about such pieces. */
@@ -80,7 +88,7 @@ export function collectionOf(elementKey: Buffer): CollectionId {
 }
 
 export function isLeftOverKey(elementKey: Buffer): boolean {
-  return collectionOf(elementKey).equals(LEFT_OVER);
+  return elementKey.length >= SECTION_AT && LEFT_OVER.compare(elementKey, ID_AT, SECTION_AT) === 0;
 }
 
 /** The value of a note about the range that ends before this key. */

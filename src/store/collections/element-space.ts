@@ -19,27 +19,26 @@ import { BucketKeySpace, type KeySpaceParts } from '../key-space.js';
 import { JoinedStrings } from '../pieces/joined-strings.js';
 import { PiecedString } from '../pieces/pieced-string.js';
 import type { ElementMemory } from '../retention.js';
-import type { BucketDescription } from '../types.js';
+import type { BucketDescription, MovedRecord } from '../types.js';
 import type { Elements } from './collection.js';
 import {
   type CollectionId,
   collectionOf,
   collectionPrefix,
-  concernsPieces,
+  isLeftOverKey,
   leftOverEnd,
   leftOverIn,
   leftOverKey,
   newCollectionId,
   ownerKey,
 } from './element-keys.js';
+import { Garbage, SLICE } from './garbage.js';
 import { headIn, piecesIn, storedHead } from './stored-value.js';
 
 /** Elements that are removed with their collection. */
 const FEW = 16;
 /** Elements of a discarded range that are removed at once. */
 const FEW_OF_RANGE = 256;
-/** Elements of removed collections that one command of the log removes: some milliseconds of work. */
-const SLICE = 1000;
 /** Removed collections that one search reports besides those that it finds. */
 const LEFT_OVERS_AT_ONCE = 8;
 /** Removed collections that a replica remembers; others are found like expired keys. */
@@ -49,8 +48,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
   readonly #owner: BucketKeySpace;
   /** Keys and versions of the notes about removed collections that this replica has met. */
   readonly #leftOver = new Map<string, { readonly key: Buffer; readonly version: number }>();
-  /** Their elements, about. */
-  #leftOverCount = 0;
+  readonly garbage: Garbage;
   /** Collections that the present command has created. */
   #created = { version: 0, count: 0 };
   readonly joined = new JoinedStrings();
@@ -58,6 +56,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
   constructor(bucket: BucketDescription, owner: BucketKeySpace, parts: KeySpaceParts) {
     super(bucket, parts);
     this.#owner = owner;
+    this.garbage = Garbage.open(this.engine);
   }
 
   get isMetered(): boolean {
@@ -91,6 +90,16 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
 
   erase(key: Buffer): boolean {
     return this.uninstall(key);
+  }
+
+  override install(key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
+    if (expiresAtMs !== 0 && isLeftOverKey(key)) this.garbage.invalidateMarker(key);
+    super.install(key, value, version, expiresAtMs);
+  }
+
+  override uninstall(key: Buffer): boolean {
+    if (isLeftOverKey(key)) this.garbage.invalidateMarker(key);
+    return super.uninstall(key);
   }
 
   isExpiredAt(expiresAtMs: number): boolean {
@@ -153,12 +162,12 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     if (head === undefined) return;
     const prefix = collectionPrefix(slot, head.id);
     const keys = this.#keysIn(slot, rangeOf({ prefix }), FEW + 1);
-    if (keys.length > FEW) this.#leaveOver(prefix, Buffer.alloc(0), head.count);
+    if (keys.length > FEW) this.#leaveOver(prefix, Buffer.alloc(0));
     else for (const key of keys) this.erase(key);
   }
 
   discardRange(slot: number, from: Buffer, to: Buffer, count: number): void {
-    if (count > FEW_OF_RANGE) this.#leaveOver(from, leftOverEnd(to), count);
+    if (count > FEW_OF_RANGE) this.#leaveOver(from, leftOverEnd(to));
     else for (const key of this.#keysIn(slot, { from, to }, count)) this.erase(key);
   }
 
@@ -170,10 +179,9 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
   }
 
   /** An empty `end`: all keys that begin with `from`. */
-  #leaveOver(from: Buffer, end: Buffer, count: number): void {
+  #leaveOver(from: Buffer, end: Buffer): void {
     const key = leftOverKey(from);
     this.write(key, end, Math.max(1, this.nowMs));
-    this.#leftOverCount += count;
     this.#noteLeftOver(key, this.version);
   }
 
@@ -193,7 +201,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     if (range === undefined) return this.#expire(slot, key);
     const keys = this.#keysIn(slot, range, SLICE);
     for (const each of keys) this.erase(each);
-    if (!concernsPieces(key)) this.#leftOverCount = Math.max(0, this.#leftOverCount - keys.length);
+    this.garbage.invalidateMarker(key);
     if (keys.length < SLICE) return this.erase(key);
     this.#noteLeftOver(Buffer.from(key), version);
     return false;
@@ -208,25 +216,26 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     const record = ownersKey === undefined ? undefined : this.#owner.find(ownersKey);
     if (ownersKey === undefined || record === undefined) return true;
     const head = headIn(record.value);
-    if (head?.id.equals(id) !== true) return true;
+    if (head?.id.equals(id) !== true || head.count === 0) return true;
     const count = head.count - 1;
     if (count === 0) this.#owner.remove(ownersKey);
     else this.#owner.putStored(ownersKey, storedHead({ ...head, count }), record.expiresAtMs);
     return true;
   }
 
-  get #bytesPerElement(): number {
+  /** Includes the garbage. */
+  get #engineBytes(): number {
     const { access } = this.engine;
-    const usedBytes = access === undefined ? 0 : access.memoryBytes() - access.freeBytes();
-    return usedBytes / Math.max(1, this.engine.keyCount());
+    return access === undefined ? 0 : access.memoryBytes() - access.freeBytes();
   }
 
   usedBytes(): number {
-    return this.#bytesPerElement * Math.max(0, this.engine.keyCount() - this.#leftOverCount);
+    return Math.max(0, this.#engineBytes - this.garbage.sizeBytes);
   }
 
   bytesUnder(stored: Buffer): number {
-    return piecesIn(stored)?.length ?? this.#bytesPerElement * (headIn(stored)?.count ?? 0);
+    const bytesPerElement = this.#engineBytes / Math.max(1, this.engine.keyCount());
+    return piecesIn(stored)?.length ?? bytesPerElement * (headIn(stored)?.count ?? 0);
   }
 
   override findExpired(
@@ -244,8 +253,24 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     return super.findExpired(fromToken, toToken, maxKeys, nowMs, found);
   }
 
+  override clearRange(fromToken: number, toToken: number): void {
+    super.clearRange(fromToken, toToken);
+    this.#invalidateRange(fromToken, toToken);
+  }
+
+  override replaceRange(fromToken: number, toToken: number, records: readonly MovedRecord[]): void {
+    super.replaceRange(fromToken, toToken, records);
+    this.#invalidateRange(fromToken, toToken);
+  }
+
+  #invalidateRange(fromToken: number, toToken: number): void {
+    for (let slot = slotOfToken(fromToken); slot <= slotOfToken(toToken - 1); slot++)
+      this.garbage.invalidateSlot(slot);
+  }
+
   override clearSlot(slot: number): void {
     super.clearSlot(slot);
+    this.garbage.invalidateSlot(slot);
     if (this.#leftOver.size === 0) return;
     const prefix = slotPrefix(slot).toString('latin1');
     for (const name of this.#leftOver.keys()) if (name.startsWith(prefix)) this.#leftOver.delete(name);

@@ -1,5 +1,4 @@
 /** Members at random, for HRANDFIELD, SRANDMEMBER and SPOP: found by their rank, so that a large collection is not read as a whole. */
-import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { mix32 } from '../../base/slots.js';
 import { INT64_MAX, NOT_AN_INTEGER, parseInteger } from '../arguments.js';
@@ -35,18 +34,24 @@ export function parsePickCount(text: Buffer): number | ErrorReply {
 /** `size`: of the collection. */
 export function pickMembers(section: Section, size: number, count: number, dice: Dice): Buffer[] {
   if (size === 0) return [];
-  const memberAt = (rank: number): Buffer => {
-    const name = section.nameAt(rank);
-    invariant(name !== undefined, 'a collection has fewer elements than its head says');
-    return memberIn(name);
-  };
-  if (count < 0) return Array.from({ length: -count }, () => memberAt(dice.below(size)));
   if (count >= size) return section.names().map(memberIn);
+  const members: Buffer[] = [];
+  for (const rank of pickRanks(size, count, dice)) {
+    const name = section.nameAt(rank);
+    // The collection has lost elements, so the choice is made among those that are left.
+    if (name === undefined) return pickMembers(section, Math.min(section.size, rank), count, dice);
+    members.push(memberIn(name));
+  }
+  return members;
+}
+
+function pickRanks(size: number, count: number, dice: Dice): Iterable<number> {
+  if (count < 0) return Array.from({ length: -count }, () => dice.below(size));
   // Floyd's algorithm: each set of ranks is as likely as any other.
   const ranks = new Set<number>();
   for (let bound = size - count; bound < size; bound++) {
     const rank = dice.below(bound + 1);
     ranks.add(ranks.has(rank) ? bound : rank);
   }
-  return Array.from(ranks, memberAt);
+  return ranks;
 }

@@ -19,6 +19,9 @@ export const WRONG_TYPE = new Refusal(
 export const NAME_TOO_LONG = new Refusal(
   ErrorReply.of('KEY_TOO_LARGE', `a member or field is over the limit of ${LIMITS.maxKeyBytes} bytes`),
 );
+export const ELEMENTS_LOST = new Refusal(
+  ErrorReply.of('VALUE_DAMAGED', 'elements of the collection are missing; QUOIN.RECOUNT corrects it'),
+);
 export const NO_COLLECTIONS = new Refusal(
   ErrorReply.of('NOT_SUPPORTED', 'collections need a bucket of raft, mencius or primary replication'),
 );

@@ -6,7 +6,6 @@
  *
  * Every range, whether of ranks, scores or members, becomes a span of ranks first.
  */
-import { invariant } from '../../base/errors.js';
 import type { KeySpace } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import {
@@ -16,11 +15,12 @@ import {
   replaceCollection,
   type Section,
 } from './collection.js';
-import { memberName } from './members.js';
+import { memberIn, memberName } from './members.js';
+import { ELEMENTS_LOST } from './refusal.js';
 import { bytesAfter, SCORE_BYTES, type ScoreRange, sortedBytes } from './scores.js';
 
 const SCORES = 1;
-const ORDER = 2;
+export const ORDER = 2;
 const NOTHING = Buffer.alloc(0);
 const SMALLEST = Buffer.alloc(1);
 const NO_MEMBERS = ErrorReply.of('WRONG_ARGUMENTS', 'min or max not valid string range item');
@@ -55,6 +55,11 @@ function memberBoundIn(text: Buffer): MemberBound | undefined {
 export function parseMemberRange(min: Buffer, max: Buffer): MemberRange | ErrorReply {
   const [from, to] = [memberBoundIn(min), memberBoundIn(max)];
   return from === undefined || to === undefined ? NO_MEMBERS : { min: from, max: to };
+}
+
+/** Returns the name of a member in the section with the order. */
+export function toOrderName(member: Buffer, score: number): Buffer {
+  return Buffer.concat([sortedBytes(score), member]);
 }
 
 export class SortedSet {
@@ -104,11 +109,11 @@ export class SortedSet {
   /** Like `set`, for a caller that has just read the `present` score. */
   replace(member: Buffer, present: number | undefined, score: number): void {
     if (present === undefined) this.#collection.count++;
-    else this.#order.remove(this.#nameOf(member, present));
+    else this.#order.remove(toOrderName(member, present));
     const value = Buffer.alloc(SCORE_BYTES);
     value.writeDoubleBE(score);
     this.scores.put(memberName(member), value);
-    this.#order.put(this.#nameOf(member, score));
+    this.#order.put(toOrderName(member, score));
   }
 
   /** Returns whether it was there. */
@@ -116,19 +121,15 @@ export class SortedSet {
     const score = this.scoreOf(member);
     if (score === undefined) return false;
     this.scores.remove(memberName(member));
-    this.#order.remove(this.#nameOf(member, score));
+    this.#order.remove(toOrderName(member, score));
     this.#collection.count--;
     return true;
-  }
-
-  #nameOf(member: Buffer, score: number): Buffer {
-    return Buffer.concat([sortedBytes(score), member]);
   }
 
   /** Undefined: there is no such member. */
   rankOf(member: Buffer): number | undefined {
     const score = this.scoreOf(member);
-    return score === undefined ? undefined : this.#order.rankOf(this.#nameOf(member, score));
+    return score === undefined ? undefined : this.#order.rankOf(toOrderName(member, score));
   }
 
   /** Indexes may count from the end, and are then negative; `last` is included. */
@@ -180,13 +181,33 @@ export class SortedSet {
     return this.#order.names(count, range).map((name) => {
       const member = name.subarray(SCORE_BYTES);
       const score = this.scoreOf(member);
-      invariant(score !== undefined, 'the order of a sorted set has a member that is not there');
+      if (score === undefined) throw ELEMENTS_LOST;
       return { member, score };
     });
   }
 
   all(): ScoredMember[] {
     return this.members({ first: 0, end: this.size });
+  }
+
+  get isOrderComplete(): boolean {
+    return this.#order.size === this.scores.size;
+  }
+
+  /** Makes the order agree with the scores, after records of either were lost. Returns whether it has changed anything. */
+  rebuildOrder(): boolean {
+    const stale = this.#order.names().filter((name) => {
+      const member = name.subarray(SCORE_BYTES);
+      const score = this.scoreOf(member);
+      return score === undefined || !toOrderName(member, score).equals(name);
+    });
+    for (const name of stale) this.#order.remove(name);
+    if (this.isOrderComplete) return stale.length > 0;
+    for (const member of this.scores.names().map(memberIn)) {
+      const name = toOrderName(member, this.scoreOf(member)!);
+      if (!this.#order.has(name)) this.#order.put(name);
+    }
+    return true;
   }
 
   /** To be called once, after all changes. */

@@ -18,6 +18,7 @@ const MARK = Buffer.from('46b5023eae61e2f6227003dff469cec5', 'hex');
 const STRING = 0;
 const ESCAPE = Buffer.concat([MARK, Buffer.from([STRING])]);
 const PIECES = 128;
+const COUNT_AT = MARK.length + 1 + ID_BYTES;
 
 /** As `TYPE` names them. Their positions are stored. */
 const TYPES = ['string', 'hash', 'list', 'set', 'zset', 'stream'] as const;
@@ -62,12 +63,14 @@ export function headIn(stored: Buffer): CollectionHead | undefined {
   const type = typeOfStored(stored);
   if (type === 'string') return undefined;
   const reader = new ByteReader(stored, MARK.length + 1);
-  return {
-    type,
-    id: reader.raw(ID_BYTES),
-    count: reader.varint(),
-    details: reader.raw(reader.remainingBytes),
-  };
+  const id = reader.raw(ID_BYTES);
+  if (hasNegativeCount(stored)) return { type, id, count: 0, details: Buffer.alloc(0) };
+  return { type, id, count: reader.varint(), details: reader.raw(reader.remainingBytes) };
+}
+
+/** Earlier versions stored a count that fell below zero as one byte, which is an incomplete varint. */
+export function hasNegativeCount(stored: Buffer): boolean {
+  return stored.length === COUNT_AT + 1 && stored[COUNT_AT]! >= 0x80 && typeOfStored(stored) !== 'string';
 }
 
 export function storedHead({ type, id, count, details }: CollectionHead): Buffer {

@@ -14,8 +14,8 @@
  * Invariant: kinds 3 and 4 have the same ids.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { invariant } from '../../base/errors.js';
 import type { Section } from './collection.js';
+import { ELEMENTS_LOST } from './refusal.js';
 import { bytesBehind, idBytes, idIn, STREAM_ID_BYTES, type StreamId } from './stream-id.js';
 
 const CONSUMERS = Buffer.from([1]);
@@ -130,10 +130,7 @@ export class StreamGroup {
     const present = this.consumer(name);
     if (present?.seenAtMs === nowMs) return present;
     const number = present?.number ?? this.#consumersCreated++;
-    const writer = new ByteWriter(16);
-    writer.varint(number);
-    writer.varint(nowMs);
-    this.#consumers.put(name, writer.take());
+    this.#consumers.put(name, encodeConsumer(number, nowMs));
     if (present === undefined) {
       this.#records.part(NAMES).put(numberBytes(number), name);
       this.save();
@@ -143,7 +140,7 @@ export class StreamGroup {
 
   nameOfOwner({ owner }: PendingEntry): Buffer {
     const record = this.#records.part(NAMES).get(numberBytes(owner));
-    invariant(record !== undefined, 'a pending entry belongs to a consumer that is not there');
+    if (record === undefined) throw ELEMENTS_LOST;
     return record.value;
   }
 
@@ -194,8 +191,8 @@ export class StreamGroup {
     this.#pendingOf(consumer).walk(
       (name) => {
         const entry = this.pending(idIn(name));
-        invariant(entry !== undefined, 'a consumer has a pending entry that its group lacks');
-        if (entry.deliveredAtMs <= deliveredByMs) found.push(entry);
+        // The entry is missing only in a stream that has lost records.
+        if (entry !== undefined && entry.deliveredAtMs <= deliveredByMs) found.push(entry);
         return found.length < limit;
       },
       { from: idBytes(start), to: bytesBehind(end) },
@@ -226,6 +223,54 @@ export class StreamGroup {
     this.#ownedBy(entry.owner).remove(name);
     return this.#pending.remove(name);
   }
+
+  // Groups that have lost records
+
+  /** Compares the numbers of the records that exist in pairs. */
+  get isConsistent(): boolean {
+    const consumers = this.consumers();
+    const ownedCount = consumers.reduce((sum, consumer) => sum + this.pendingCount(consumer), 0);
+    return consumers.length === this.#records.part(NAMES).size && ownedCount === this.pendingCount();
+  }
+
+  /**
+   * Restores the missing record of each pair, and drops a pending entry whose consumer is lost entirely. Returns whether it has changed
+   * anything.
+   */
+  repair(): boolean {
+    let changes = 0;
+    const add = (section: Section, name: Buffer, value?: Buffer): void => {
+      if (section.has(name)) return;
+      section.put(name, value);
+      changes++;
+    };
+    const drop = (section: Section, name: Buffer): void => {
+      if (section.remove(name)) changes++;
+    };
+    const names = this.#records.part(NAMES);
+    for (const { name, number } of this.consumers()) add(names, numberBytes(number), name);
+    for (const numberName of names.names()) {
+      const number = numberName.readUInt32BE();
+      const name = names.get(numberName)!.value;
+      add(this.#consumers, name, encodeConsumer(number, 0));
+      if (this.consumer(name)?.number !== number) drop(names, numberName);
+      const owned = this.#ownedBy(number);
+      for (const id of owned.names()) if (this.pending(idIn(id))?.owner !== number) drop(owned, id);
+    }
+    for (const id of this.#pending.names()) {
+      const { owner } = this.pending(idIn(id))!;
+      if (names.has(numberBytes(owner))) add(this.#ownedBy(owner), id);
+      else drop(this.#pending, id);
+    }
+    return changes > 0;
+  }
+}
+
+function encodeConsumer(number: number, seenAtMs: number): Buffer {
+  const writer = new ByteWriter(16);
+  writer.varint(number);
+  writer.varint(seenAtMs);
+  return writer.take();
 }
 
 interface PendingFilter {

@@ -96,6 +96,11 @@ export class Stream {
     return this.#collection.count;
   }
 
+  /** Equals `length`, unless the stream has lost entries. */
+  countEntries(): number {
+    return this.#collection.countElements();
+  }
+
   get lastId(): StreamId {
     return this.#lastId;
   }
@@ -104,7 +109,8 @@ export class Stream {
   set lastId(id: StreamId) {
     this.#lastId = id;
     if (id >= this.#trimmedId) return;
-    invariant(this.length === 0, 'a stream has entries behind its last id');
+    // There are no entries, even if a count that was wrong says so.
+    this.#collection.count = 0;
     this.#trimmedId = 0n;
     this.#generation++;
     this.#entries = this.#entriesOfGeneration();
@@ -158,10 +164,10 @@ export class Stream {
     return this.#entries.rankOf(bytesBehind(this.#trimmedId));
   }
 
-  #idAt(rank: number): StreamId {
+  /** Returns undefined if the stream has lost entries, so that it has fewer than its count says. */
+  #idAt(rank: number): StreamId | undefined {
     const name = this.#entries.nameAt(this.#trimmedCount + rank);
-    invariant(name !== undefined, 'a stream has fewer entries than its head says');
-    return idIn(name);
+    return name && idIn(name);
   }
 
   #blockOf(id: StreamId): number {
@@ -172,7 +178,8 @@ export class Stream {
 
   /** Blocks from that of the first entry to that of the last one. */
   get blockCount(): number {
-    return this.length === 0 ? 0 : this.#blockOf(this.topId) - this.#blockOf(this.firstId) + 1;
+    const firstId = this.length === 0 ? 0n : this.firstId;
+    return firstId === 0n ? 0 : this.#blockOf(this.topId) - this.#blockOf(firstId) + 1;
   }
 
   // Changing entries
@@ -211,6 +218,7 @@ export class Stream {
   inWholeBlocks(count: number): number {
     if (count === 0 || count === this.length) return count;
     const kept = this.#idAt(count);
+    if (kept === undefined) return count;
     const block = this.#blockOf(kept);
     if (this.#blockOf(this.firstId) === block) return 0;
     let whole = count;
@@ -225,6 +233,12 @@ export class Stream {
   trim(count: number): void {
     if (count === 0) return;
     const last = this.#idAt(count - 1);
+    if (last === undefined) {
+      const keptCount = Math.max(0, this.length - count);
+      this.#collection.count = this.#collection.countElements();
+      this.trim(Math.max(0, this.length - keptCount));
+      return;
+    }
     this.#entries.discard(bytesBehind(this.#trimmedId), bytesBehind(last));
     this.#trimmedId = last;
     this.#collection.count -= count;

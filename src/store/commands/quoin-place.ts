@@ -4,7 +4,7 @@
  * Puts a record of a backup in place as it was stored, or removes it when there is no value. `element` is empty for the record of the key
  * itself. Otherwise it is the key of an element without its slot (`collections/element-keys.ts`), and `key` any key of that slot.
  *
- * A restore sends the records of a collection in any order, so neither the head nor its elements look at each other here. Strings in
+ * Restores of earlier versions send the records of a collection in any order, so neither the head nor its elements look at each other here. Strings in
  * pieces are restored by SET, so their records are refused.
  */
 import { DecodeError } from '../../base/bytes.js';
@@ -12,7 +12,7 @@ import { SPREAD, slotPrefix } from '../../base/key-places.js';
 import { NOT_AN_INTEGER, parseCount, SYNTAX_ERROR } from '../arguments.js';
 import { concernsPieces, NAME_AT } from '../collections/element-keys.js';
 import { NO_COLLECTIONS } from '../collections/refusal.js';
-import { headIn, piecesIn } from '../collections/stored-value.js';
+import { hasNegativeCount, headIn, piecesIn } from '../collections/stored-value.js';
 import type { CommandDefinition, KeySpace } from '../command.js';
 import { expiryOnOtherClock, PXAT } from '../expiry.js';
 import { ErrorReply, OK } from '../reply.js';
@@ -33,7 +33,7 @@ function check([, element, value, expiry]: readonly Buffer[]): ErrorReply | unde
 function isReadable(stored: Buffer): boolean {
   try {
     headIn(stored);
-    return piecesIn(stored) === undefined;
+    return piecesIn(stored) === undefined && !hasNegativeCount(stored);
   } catch (error) {
     if (error instanceof DecodeError) return false;
     throw error;

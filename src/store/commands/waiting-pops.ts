@@ -34,7 +34,9 @@ class PopDemand implements Demand {
   }
 
   supplyIn(keyspace: KeySpace): number {
-    return findCollection(keyspace, this.key, this.line)?.count ?? 0;
+    const collection = findCollection(keyspace, this.key, this.line);
+    // A count that is too high would wake clients again and again for nothing.
+    return collection === undefined ? 0 : Math.min(collection.count, collection.countElements());
   }
 }
 

@@ -1,7 +1,8 @@
 /** LMOVE source destination LEFT|RIGHT LEFT|RIGHT, and RPOPLPUSH source destination */
+import { levelOf } from '../../../base/levels.js';
 import { isWord, SYNTAX_ERROR } from '../../arguments.js';
 import { List, type ListEnd } from '../../collections/list.js';
-import type { CommandDefinition, KeySpace } from '../../command.js';
+import type { CommandDefinition, ExecutionContext } from '../../command.js';
 import type { ErrorReply } from '../../reply.js';
 import { TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
 
@@ -12,13 +13,22 @@ export function endOf(word: Buffer): ListEnd | undefined {
 }
 
 /** Returns the moved element; `null`: the source has none. */
-function moveElement(keyspace: KeySpace, args: readonly Buffer[], from: ListEnd, to: ListEnd): Buffer | null {
+function moveElement(
+  context: ExecutionContext,
+  args: readonly Buffer[],
+  from: ListEnd,
+  to: ListEnd,
+): Buffer | null {
+  const { keyspace } = context;
   const [key, newKey] = args as readonly [Buffer, Buffer];
   const source = List.find(keyspace, key);
   if (source === undefined) return null;
   // It must be a list, or nothing happens.
   List.find(keyspace, newKey);
-  const element = source.pop(from)[0]!;
+  const [popped] = source.pop(from);
+  // The list has lost its elements. Replicas of level 1 move an empty string then.
+  if (popped === undefined && levelOf(context) >= 2) return null;
+  const element = popped ?? Buffer.alloc(0);
   if (key.equals(newKey)) {
     source.push(to, element);
     source.save();
@@ -53,8 +63,7 @@ export const lmove: CommandDefinition = {
   summary: 'Moves an element from one end of a list to an end of another one, and returns it.',
   syntax: 'source destination (LEFT|RIGHT) (LEFT|RIGHT)',
   validate: check,
-  execute: ({ keyspace }, args) =>
-    check(args) ?? moveElement(keyspace, args, endOf(args[2]!)!, endOf(args[3]!)!),
+  execute: (context, args) => check(args) ?? moveElement(context, args, endOf(args[2]!)!, endOf(args[3]!)!),
 };
 
 export const rpoplpush: CommandDefinition = {
@@ -67,5 +76,5 @@ export const rpoplpush: CommandDefinition = {
   since: '1.2.0',
   summary: 'Moves the last element of a list to the beginning of another one, and returns it.',
   syntax: 'source destination',
-  execute: ({ keyspace }, args) => moveElement(keyspace, args, 'right', 'left'),
+  execute: (context, args) => moveElement(context, args, 'right', 'left'),
 };

@@ -35,7 +35,8 @@ function popping(end: ListEnd, details: Details): CommandDefinition {
       if (list === undefined) return count === undefined ? null : NULL_ARRAY;
       const popped = list.pop(end, count);
       if (popped.length > 0) list.save();
-      return count === undefined ? popped[0]! : popped;
+      // A list that has lost its elements gives none.
+      return count === undefined ? (popped[0] ?? null) : popped;
     },
   };
 }

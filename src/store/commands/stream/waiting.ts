@@ -42,7 +42,8 @@ function argumentsFor({ keys, idsAt }: ReadRequest, args: readonly Buffer[], n: 
 }
 
 function countAfter(stream: Stream, id: StreamId): number {
-  return id >= stream.lastId ? 0 : stream.length - stream.countBefore(id + 1n);
+  // The entries are counted, because a count that is too high would wake clients again and again for nothing.
+  return id >= stream.lastId ? 0 : stream.countEntries() - stream.countBefore(id + 1n);
 }
 
 export function waitingOfRead(args: readonly Buffer[]): Waiting | undefined {

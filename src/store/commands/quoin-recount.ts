@@ -1,0 +1,21 @@
+/** QUOIN.RECOUNT key -> 1 if the collection was corrected, else 0 (`collections/recount.ts`). The scrubber sends it too. */
+import { recount } from '../collections/recount.js';
+import type { CommandDefinition } from '../command.js';
+import { ONE_KEY, WRITES_COLLECTION } from '../shapes.js';
+
+export const quoinRecount: CommandDefinition = {
+  ...ONE_KEY,
+  ...WRITES_COLLECTION,
+  name: 'quoin.recount',
+  id: 140,
+  level: 2,
+  arity: 2,
+  flags: ['write'],
+  category: 'generic',
+  since: '0.4.0',
+  peeks: true,
+  summary: 'Makes the count of a collection agree with its elements.',
+  syntax: 'key',
+  complexity: 'O(log N); O(N) for the N members of a sorted set, or pending entries of a stream',
+  execute: ({ keyspace }, args) => (recount(keyspace, args[0]!) ? 1 : 0),
+};

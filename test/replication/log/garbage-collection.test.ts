@@ -1,0 +1,30 @@
+/** The elements of removed collections do not pile up in a bucket with a memory bound. */
+import { expect, test } from 'vitest';
+import { ReplicaWorld } from '../../support/replica-world.js';
+import { bucketOf } from '../../support/test-machine.js';
+
+const MAX_MEMORY_BYTES = 1024 * 1024;
+const FIELDS = Array.from({ length: 100 }, (_, field) => [`field ${field}`, 'v'.repeat(2000)]).flat();
+
+test.each(['noeviction', 'lru'] as const)(
+  'writes have garbage deleted to make their room: %s',
+  (eviction) => {
+    const world = new ReplicaWorld({ seed: eviction });
+    const retention = { maxIdleMs: 0, maxMemoryBytes: MAX_MEMORY_BYTES, eviction };
+    for (const member of world.members) member.buckets.set(0, { ...bucketOf(0), retention });
+    const { machine } = world.leader().replica;
+    world.until('the bound is known', () => machine.retention.has(0));
+    // The background search would hide whether the writes do it.
+    machine.findExpired = () => 0;
+    const keeper = machine.retention.get(0)!;
+    let mostBytes = 0;
+    for (let round = 0; round < 20; round++) {
+      expect(world.run('HSET', `hash ${round}`, ...FIELDS)).toBe(100);
+      if (eviction === 'noeviction') world.run('DEL', `hash ${round}`);
+      mostBytes = Math.max(mostBytes, keeper.usedBytes() + keeper.elements!.garbage.sizeBytes);
+    }
+    // An evicted hash becomes garbage in the same entry as the write that needs its memory.
+    expect(mostBytes).toBeLessThan(MAX_MEMORY_BYTES * (eviction === 'lru' ? 1.3 : 1.05));
+    world.agree();
+  },
+);
