@@ -2,10 +2,11 @@
 import { afterEach, expect, test } from 'vitest';
 import { elementsIdOf } from '../../src/base/key-places.js';
 import { slotOf } from '../../src/base/slots.js';
-import { isPiece, LargeStrings } from '../../src/cli/backup/pieces.js';
+import { joinChunks } from '../../src/cli/backup/collections.js';
+import { Staging } from '../../src/cli/backup/staging.js';
 import type { BackupRecord } from '../../src/server/backup/format.js';
 import { collectionPrefix, leftOverKey, sectionPrefix } from '../../src/store/collections/element-keys.js';
-import { storedPieces } from '../../src/store/collections/stored-value.js';
+import { piecesIn, storedPieces } from '../../src/store/collections/stored-value.js';
 import { bucketOf, bytes } from '../support/test-machine.js';
 
 const BUCKET = bucketOf(0);
@@ -26,21 +27,21 @@ function piece(id: number, offset: number, text?: string): BackupRecord {
   return recordOf(elementsIdOf(0), key, text === undefined ? undefined : bytes(text));
 }
 
-let strings: LargeStrings;
-afterEach(() => strings.close());
+let staging: Staging;
+afterEach(() => staging.close());
 
-async function restored(isArchive: boolean, records: readonly BackupRecord[]): Promise<string[]> {
-  strings = new LargeStrings(isArchive);
-  const whole: (BackupRecord | undefined)[] = [];
-  for (const record of records) {
-    if (isPiece(record)) whole.push(await strings.addPiece(record, BUCKET));
-    else strings.noteKey(record, BUCKET);
-  }
-  for await (const record of strings.rest()) whole.push(record);
-  return whole.flatMap((record) => (record ? [`${String(record.key)}=${String(record.value)}`] : []));
+/** Returns the large strings. The staging has so little memory that all records pass through its file. */
+function restored(isArchive: boolean, records: readonly BackupRecord[]): string[] {
+  staging = new Staging([BUCKET], isArchive, 400);
+  for (const record of records) staging.add(record);
+  Array.from(staging.keys());
+  return Array.from(
+    staging.groups(),
+    (group) => `${String(group.metadata.key)}=${String(joinChunks(group, piecesIn(group.metadata.value)!))}`,
+  );
 }
 
-test('heads and pieces may come in any order, and pieces of an unfinished write are left out', async () => {
+test('heads and pieces may come in any order, and pieces of an unfinished write are left out', () => {
   const unfinished = [
     recordOf(elementsIdOf(0), leftOverKey(collectionPrefix(SLOT, idOf(3))), bytes('')),
     piece(3, 0, 'xxx'),
@@ -52,13 +53,13 @@ test('heads and pieces may come in any order, and pieces of an unfinished write 
     piece(2, 0, 'ghi'),
     ...unfinished,
   ];
-  expect(await restored(false, [...records, piece(1, 0, 'abc'), head('{k}b', 2, 4)])).toEqual([
+  expect(restored(false, [...records, piece(1, 0, 'abc'), head('{k}b', 2, 4)])).toEqual([
     '{k}a=abcde',
     '{k}b=ghij',
   ]);
 });
 
-test('in an archive a string is what its last changes have made of it', async () => {
+test('in an archive a string is what its last changes have made of it', () => {
   const first = [
     head('{k}a', 1, 4),
     piece(1, 0, 'abc'),
@@ -69,11 +70,11 @@ test('in an archive a string is what its last changes have made of it', async ()
   const appended = [piece(1, 3, 'def'), piece(1, 6, 'g'), head('{k}a', 1, 7)];
   const renamed = [recordOf(0, bytes('{k}a')), head('{k}c', 1, 7)];
   const replaced = [piece(2, 0), recordOf(0, bytes('{k}b'), bytes('short'))];
-  expect(await restored(true, [...first, ...appended, ...renamed, ...replaced])).toEqual(['{k}c=abcdefg']);
+  expect(restored(true, [...first, ...appended, ...renamed, ...replaced])).toEqual(['{k}c=abcdefg']);
 });
 
-test('a string with a missing piece is refused', async () => {
-  await expect(restored(false, [head('{k}a', 1, 5), piece(1, 3, 'de')])).rejects.toMatchObject({
-    code: 'BACKUP_DAMAGED',
-  });
+test('a string with a missing piece is refused', () => {
+  expect(() => restored(false, [head('{k}a', 1, 5), piece(1, 3, 'de')])).toThrow(
+    expect.objectContaining({ code: 'BACKUP_DAMAGED' }),
+  );
 });

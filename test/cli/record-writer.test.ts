@@ -1,6 +1,6 @@
 /** Records of a backup on their way into a cluster. */
 import { expect, test } from 'vitest';
-import { RecordWriter, type WrittenRecord } from '../../src/cli/backup/record-writer.js';
+import { RecordWriter } from '../../src/cli/backup/record-writer.js';
 import { Commands } from '../../src/client/commands.js';
 import type { Words } from '../../src/client/redis-transport.js';
 
@@ -30,27 +30,16 @@ class Store extends Commands {
   }
 }
 
-function record(key: string, value: string): WrittenRecord {
-  return {
-    bucket: 'default',
-    key: Buffer.from(key),
-    commands: [['SET', key, value]],
-    sizeBytes: key.length + value.length,
-  };
-}
-
-test('many writes are in flight at a time, and of those of one key the last one stays', async () => {
+test('many writes are in flight at a time, and those behind `finish` come later', async () => {
   const store = new Store();
   const writer = new RecordWriter(store);
-  const records = 20_000;
-  for (let number = 0; number < records; number++)
-    await writer.write(record(`key:${number % 6000}`, String(number)));
-  await writer.finish();
-  expect(store.values.size).toBe(6000);
-  for (const [key, value] of store.values) {
-    const last = Number(value);
-    if (last + 6000 < records || key !== `key:${last % 6000}`) expect.fail(`${key} has ${value}`);
+  for (const value of ['first', 'second']) {
+    for (let number = 0; number < 10_000; number++)
+      await writer.write('default', [['SET', `key:${number}`, value]]);
+    await writer.finish();
   }
+  expect(store.values.size).toBe(10_000);
+  expect(new Set(store.values.values())).toEqual(new Set(['second']));
   expect(store.most).toBeGreaterThan(10);
   store.close();
 });
@@ -59,7 +48,7 @@ test('a record that cannot be written makes the writer fail', async () => {
   const store = new Store();
   store.bring = () => Promise.reject(new Error('no room'));
   const writer = new RecordWriter(store);
-  await writer.write(record('a', 'value'));
+  await writer.write('default', [['SET', 'a', 'value']]);
   await expect(writer.finish()).rejects.toThrow('no room');
   store.close();
 });

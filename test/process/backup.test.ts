@@ -9,7 +9,9 @@ import { createClient } from 'redis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QUOIN } from '../../bench/support/checkout.js';
 import { SPREAD_KEYS } from '../../bench/support/quoin-cluster.js';
-import { QuoinCluster } from '../support/local-cluster.js';
+import { findMoment } from '../../src/cli/backup/archive.js';
+import { MemoryIo } from '../cli/memory-io.js';
+import { QuoinCluster, waitFor } from '../support/local-cluster.js';
 
 /** Each is written in turn, after the one before was acknowledged: n is never there without n - 1. */
 const CHAIN = 60;
@@ -143,6 +145,9 @@ test('an archive is restored as of the moment that was asked for, or not at all'
   const exit = new Promise((resolve) => following.once('exit', resolve));
   const [line] = (await once(following.stdout, 'data')) as [Buffer];
   const { whole } = JSON.parse(line.toString()) as { whole: string };
+  await quoin(source, 'bucket', 'update', 'default', '--ttl', '30d');
+  const latest = () => findMoment(archive, { atMs: undefined, takesNearest: false }, new MemoryIo());
+  await waitFor('a moment with the new policy', 60_000, async () => (await latest()).changedBuckets);
   following.kill('SIGTERM');
   expect(await exit).toBe(0);
 
@@ -165,4 +170,5 @@ test('an archive is restored as of the moment that was asked for, or not at all'
   });
   expect(await quoin(source, 'bucket', 'list')).not.toContain('later');
   expect(await quoin(source, ...asked, '--nearest')).toMatch(/^restored .* into later$/m);
+  expect(await quoin(source, 'bucket', 'describe', 'later', '--json')).toMatch(/"ttl": ?"30d"/);
 });

@@ -50,12 +50,16 @@ export class Amounts {
     this.#verb = verb;
   }
 
-  show(doneShare: number): void {
+  /** `doneShare` is undefined while the total is unknown. */
+  show(doneShare: number | undefined): void {
     const nowMs = performance.now();
     if (nowMs - this.#shownMs < this.#everyMs) return;
     this.#shownMs = nowMs;
-    const amount = `${keysText(this.keys)}, ${sizeText(this.sizeBytes)}, ${Math.floor(doneShare * 100)} %`;
-    this.#line.update(`${this.#verb}: ${amount}${leftText(nowMs - this.#startMs, doneShare)}`);
+    const share =
+      doneShare === undefined
+        ? ''
+        : `, ${Math.floor(doneShare * 100)} %${leftText(nowMs - this.#startMs, doneShare)}`;
+    this.#line.update(`${this.#verb}: ${keysText(this.keys)}, ${sizeText(this.sizeBytes)}${share}`);
   }
 
   end(): void {

@@ -8,7 +8,7 @@ import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
-import { readBackup } from '../../server/backup/format.js';
+import { type BackupMoment, readBackup } from '../../server/backup/format.js';
 import type { CliIo } from '../io.js';
 import { bytesOf } from './reading.js';
 import { type BackupQuery, failureOfFile, requestBackup } from './writing.js';
@@ -19,10 +19,8 @@ export const DEFAULT_EVERY_MS = 2000;
 /** A node that is asked for shorter intervals names moments as fast as it can. */
 const SHORTEST_EVERY_MS = 250;
 
-export interface ArchivedMoment {
+export interface ArchivedMoment extends BackupMoment {
   readonly file: string;
-  readonly moment: number;
-  readonly atMs: number;
 }
 
 /** Returns the archive's files, the oldest first. */

@@ -1,80 +1,151 @@
 /**
- * Restores the records of collections: heads under the users' keys, and elements, which a backup has as records of a hidden bucket. They are put
- * in place as they were stored, so a restore needs to know neither the types nor the order of the records.
+ * Writes the collections of a backup with QUOIN.PLACE, in the form in which they were stored.
+ *
+ * Invariants:
+ * - a collection gets a new id, so nothing that the bucket held before, or still has to remove, can affect its elements;
+ * - its metadata follows its elements and has their actual count, so clients see all of it or nothing;
+ * - a field gets its TTL when the metadata exists, because the cluster lowers the count when the field expires.
  */
-
+import { randomBytes } from 'node:crypto';
 import { QuoinError } from '../../base/errors.js';
-import { elementsIdOf, isOfElements, slotPrefix } from '../../base/key-places.js';
-import { SLOT_COUNT, slotOf } from '../../base/slots.js';
-import type { BackupRecord } from '../../server/backup/format.js';
-import { isMarked } from '../../store/collections/stored-value.js';
-import { replicationOf } from '../../store/replication/index.js';
-import type { BucketDescription } from '../../store/types.js';
+import type { Commands } from '../../client/commands.js';
+import type { Words } from '../../client/redis-transport.js';
+import { findCountedRange, isCounted } from '../../store/collections/element-count.js';
+import {
+  type CollectionId,
+  ID_BYTES,
+  NAME_AT,
+  SECTION_AT,
+  toRestoredId,
+} from '../../store/collections/element-keys.js';
+import { memberIn } from '../../store/collections/members.js';
+import { ORDER, toOrderName } from '../../store/collections/sorted-set.js';
+import { type CollectionHead, type PiecesHead, storedHead } from '../../store/collections/stored-value.js';
+import { offsetOfPiece } from '../../store/pieces/pieced-string.js';
+import type { RecordWriter } from './record-writer.js';
+import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
+import type { RecordGroup } from './staging.js';
+import { checkHoldsCollections, type Target, writeMark } from './targets.js';
 
-const NO_ELEMENT = Buffer.alloc(0);
-/** A short key of each slot, found when the first one is needed. */
-let keysOfSlots: Buffer[] | undefined;
+const NOTHING = Buffer.alloc(0);
+/** A collection with more records or bytes than this is sent in several pipelines. */
+const PIPELINE_RECORDS = 2048;
+const PIPELINE_BYTES = 4 * 1024 * 1024;
 
-function keyOfSlot(slot: number): Buffer {
-  if (keysOfSlots === undefined) {
-    keysOfSlots = [];
-    for (let number = 0, left = SLOT_COUNT; left > 0; number++) {
-      const key = Buffer.from(String(number));
-      const found = slotOf(key);
-      if (keysOfSlots[found] !== undefined) continue;
-      keysOfSlots[found] = key;
-      left--;
+export function hasExpired({ expiresAtMs }: Pick<SpooledRecord, 'expiresAtMs'>): boolean {
+  return expiresAtMs !== 0 && expiresAtMs <= Date.now();
+}
+
+/** Returns the value of a large string. */
+export function joinChunks({ metadata, elements }: RecordGroup, { length }: PiecesHead): Buffer {
+  const chunks: Buffer[] = [];
+  let joinedBytes = 0;
+  for (const { key, value } of elements) {
+    if (offsetOfPiece(key) !== joinedBytes) break;
+    chunks.push(value);
+    joinedBytes += value.length;
+  }
+  if (joinedBytes !== length)
+    throw new QuoinError('BACKUP_DAMAGED', `pieces of the value of '${metadata.key.toString()}' are missing`);
+  return Buffer.concat(chunks);
+}
+
+export interface WrittenCollection {
+  /** False if the collection has no element left. */
+  readonly isWritten: boolean;
+  /** Number of elements in the backup, including expired fields. */
+  readonly foundCount: number;
+}
+
+export class CollectionWriter {
+  readonly #commands: Commands;
+  readonly #writer: RecordWriter;
+  readonly #onProgress: () => void;
+  /** The value of each record is the field. */
+  readonly #fieldTtls = new SortedSpool();
+  #fieldTtlCount = 0;
+
+  constructor(commands: Commands, writer: RecordWriter, onProgress: () => void) {
+    this.#commands = commands;
+    this.#writer = writer;
+    this.#onProgress = onProgress;
+  }
+
+  async write(target: Target, group: RecordGroup, head: CollectionHead): Promise<WrittenCollection> {
+    checkHoldsCollections(target.from, target);
+    const { key, expiresAtMs } = group.metadata;
+    const id = toRestoredId(randomBytes(ID_BYTES));
+    const counts = { found: 0, live: 0 };
+    const commands: Words[] = [];
+    let sizeBytes = 0;
+    let isLarge = false;
+    for (const [name, value] of this.#selectElements(group, head, id, counts)) {
+      commands.push(['QUOIN.PLACE', key, name, value, '0']);
+      sizeBytes += key.length + name.length + value.length;
+      if (commands.length < PIPELINE_RECORDS && sizeBytes < PIPELINE_BYTES) continue;
+      if (!isLarge) await writeMark(this.#commands, target, { key, id });
+      isLarge = true;
+      await this.#writer.write(target.name, commands.splice(0));
+      sizeBytes = 0;
+      this.#onProgress();
+    }
+    if (counts.live === 0 && head.type !== 'stream') return { isWritten: false, foundCount: counts.found };
+    if (isLarge) await this.#writer.finish();
+    const stored = storedHead({ ...head, id, count: counts.live });
+    commands.push(['QUOIN.PLACE', key, NOTHING, stored, String(expiresAtMs)]);
+    await this.#writer.write(target.name, commands);
+    if (isLarge) {
+      await this.#writer.finish();
+      await writeMark(this.#commands, target);
+    }
+    return { isWritten: true, foundCount: counts.found };
+  }
+
+  /** Yields the records to write, named by id, section and name, and counts the elements among them. */
+  *#selectElements(
+    { metadata, elements }: RecordGroup,
+    head: CollectionHead,
+    id: CollectionId,
+    counts: { found: number; live: number },
+  ): Generator<readonly [name: Buffer, value: Buffer], void> {
+    const counted = findCountedRange(head);
+    for (const element of elements) {
+      const { key, value } = element;
+      const sectionAndName = key.subarray(SECTION_AT);
+      if (!isCounted(counted, key)) {
+        // The groups of a stream are copied. The order of a sorted set and the owner of a hash are derived from the elements.
+        if (head.type === 'stream' && sectionAndName[0]! > 1)
+          yield [Buffer.concat([id, sectionAndName]), value];
+        continue;
+      }
+      counts.found++;
+      if (hasExpired(element)) continue;
+      counts.live++;
+      yield [Buffer.concat([id, sectionAndName]), value];
+      if (head.type === 'zset') {
+        const name = toOrderName(memberIn(key.subarray(NAME_AT)), value.readDoubleBE());
+        yield [Buffer.concat([id, Buffer.of(ORDER), name]), NOTHING];
+      }
+      if (element.expiresAtMs !== 0) this.#keepFieldTtl(metadata, element);
     }
   }
-  return keysOfSlots[slot]!;
-}
 
-/**
- * Must the record be put in place as it was stored? `from`: the bucket of the backup. In an archive all must: a key may have had a collection
- * before, whose elements belong to another key by now.
- */
-export function isPlaced(
-  { bucketId, value }: BackupRecord,
-  from: BucketDescription,
-  isArchive: boolean,
-): boolean {
-  return isOfElements(bucketId) || (replicationOf(from).linearizable && (isArchive || isMarked(value)));
-}
+  #keepFieldTtl(metadata: SpooledRecord, { key, expiresAtMs }: SpooledRecord): void {
+    const name = Buffer.from(String(this.#fieldTtlCount++));
+    this.#fieldTtls.put(name, { ...metadata, value: memberIn(key.subarray(NAME_AT)), expiresAtMs });
+  }
 
-/** The command that puts a record in place, or removes it. */
-export function placingCommand(record: BackupRecord): readonly (string | Buffer)[] {
-  const { bucketId, key, value, expiresAtMs, isRemoved } = record;
-  const isElement = isOfElements(bucketId);
-  const element = isElement ? key.subarray(slotPrefix(0).length) : NO_ELEMENT;
-  const words = ['QUOIN.PLACE', isElement ? keyOfSlot(key.readUInt16BE()) : key, element];
-  // An expired collection is removed by the cluster, with its elements.
-  const hasExpired = expiresAtMs !== 0 && expiresAtMs <= Date.now() && !isElement && !isMarked(value);
-  return isRemoved || hasExpired ? words : [...words, value, String(expiresAtMs)];
-}
+  /** Sets the TTLs of hash fields. Call it after the last `write`. */
+  async finish(targets: ReadonlyMap<number, Target>): Promise<void> {
+    await this.#writer.finish();
+    for (const { bucketId, key, value: field, expiresAtMs } of this.#fieldTtls.drain())
+      await this.#writer.write(targets.get(bucketId)!.name, [
+        ['HPEXPIREAT', key, String(expiresAtMs), 'FIELDS', '1', field],
+      ]);
+    await this.#writer.finish();
+  }
 
-/** A bucket that exists, as the HTTP API describes it. */
-export interface PresentBucket {
-  readonly name: string;
-  readonly isLinearizable: boolean;
-  readonly areTogether: boolean;
-}
-
-/** Refuses a bucket that cannot hold the collections of another one. `keys`: what the backup has, by bucket id, if that is known. */
-export function requirePlaceFor(
-  from: BucketDescription,
-  to: PresentBucket,
-  keys: ReadonlyMap<number, number> | undefined,
-): void {
-  if (keys?.has(elementsIdOf(from.id)) !== true) return;
-  if (!to.isLinearizable)
-    throw new QuoinError(
-      'NOT_SUPPORTED',
-      `bucket '${from.name}' of the backup has hashes or other collections, which bucket '${to.name}' with quorum replication cannot hold`,
-    );
-  if (from.slot !== undefined && !to.areTogether)
-    throw new QuoinError(
-      'NOT_SUPPORTED',
-      `bucket '${from.name}' of the backup has collections, and its keys live together; those of bucket '${to.name}' are spread`,
-      { remedy: `Restore it into a new bucket: --bucket ${from.name}=NEW` },
-    );
+  close(): Promise<void> {
+    return this.#fieldTtls.close();
+  }
 }

@@ -4,8 +4,8 @@ import { stat } from 'node:fs/promises';
 import { asError, QuoinError } from '../../base/errors.js';
 import { isOfElements } from '../../base/key-places.js';
 import { type BackupHead, type BackupPiece, readBackup } from '../../server/backup/format.js';
+import { concernsPieces } from '../../store/collections/element-keys.js';
 import type { CliIo } from '../io.js';
-import { isPiece } from './pieces.js';
 
 const READ_BYTES = 1024 * 1024;
 
@@ -45,9 +45,9 @@ export class Tally {
   add(piece: BackupPiece): void {
     if (piece.kind === 'head') this.#head = piece.head;
     if (piece.kind !== 'records') return;
-    for (const record of piece.records) {
-      const { bucketId, key, value } = record;
-      if (!isPiece(record)) this.#keys.set(bucketId, (this.#keys.get(bucketId) ?? 0) + 1);
+    for (const { bucketId, key, value } of piece.records) {
+      if (!isOfElements(bucketId) || !concernsPieces(key))
+        this.#keys.set(bucketId, (this.#keys.get(bucketId) ?? 0) + 1);
       this.dataBytes += key.length + value.length;
       if (!isOfElements(bucketId)) this.totalKeys++;
     }

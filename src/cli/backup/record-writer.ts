@@ -1,61 +1,45 @@
 /**
- * Writes records to a cluster, many at a time: while one batch is in flight the next one is gathered.
+ * Writes to a cluster, many commands at a time: while one batch is in flight the next one is gathered.
  *
- * Invariant: records of one key are written in the order in which they were given. Of those in one batch the last one alone is written.
+ * The commands of one `write` share a pipeline. Different writes of a batch take effect in any order, and may be repeated, so a write
+ * that depends on another one must follow a call of `finish`.
  */
 import type { Commands } from '../../client/commands.js';
+import type { Words } from '../../client/redis-transport.js';
 
 /** Few enough for a slow cluster to write them all within the time of one call. */
-const BATCH_RECORDS = 4096;
+const BATCH_COMMANDS = 4096;
 const BATCH_BYTES = 8 * 1024 * 1024;
-/** Records that go to one node at once. */
-const SENT_RECORDS = 256;
-
-export interface WrittenRecord {
-  /** Name of the bucket. */
-  readonly bucket: string;
-  readonly key: Buffer;
-  /** The key is that of an element of a collection. */
-  readonly isElement?: boolean;
-  /** Commands that bring the key to its state. */
-  readonly commands: readonly (readonly (string | Buffer)[])[];
-  readonly sizeBytes: number;
-}
-
-/** Each part has records of one bucket. */
-function partsOf(
-  records: Iterable<WrittenRecord>,
-): readonly (readonly [WrittenRecord, ...WrittenRecord[]])[] {
-  const parts: [WrittenRecord, ...WrittenRecord[]][] = [];
-  const open = new Map<string, [WrittenRecord, ...WrittenRecord[]]>();
-  for (const record of records) {
-    const part = open.get(record.bucket);
-    if (part !== undefined && part.length < SENT_RECORDS) part.push(record);
-    else {
-      const next: [WrittenRecord, ...WrittenRecord[]] = [record];
-      open.set(record.bucket, next);
-      parts.push(next);
-    }
-  }
-  return parts;
-}
+/** A pipeline takes no further write once it has this many commands. */
+const PIPELINE_COMMANDS = 256;
 
 export class RecordWriter {
   readonly #commands: Commands;
-  #batch = new Map<string, WrittenRecord>();
+  /** The pipelines of the next batch, by the name of their bucket. */
+  #batch = new Map<string, Words[][]>();
+  #batchCommands = 0;
   #batchBytes = 0;
   #writing: Promise<unknown> = Promise.resolve();
+  /** Size of all commands so far. */
+  sizeBytes = 0;
 
   constructor(commands: Commands) {
     this.#commands = commands;
   }
 
-  /** Resolves when there is room for more. Rejects when an earlier record could not be written. */
-  async write(record: WrittenRecord): Promise<void> {
-    const kind = record.isElement === true ? 'element' : 'key';
-    this.#batch.set(`${record.bucket}/${kind}/${record.key.toString('latin1')}`, record);
-    this.#batchBytes += record.sizeBytes;
-    if (this.#batch.size >= BATCH_RECORDS || this.#batchBytes >= BATCH_BYTES) await this.#send();
+  /** Resolves when there is capacity for more. Rejects when an earlier write has failed. */
+  async write(bucket: string, commands: readonly Words[]): Promise<void> {
+    const pipelines = this.#batch.get(bucket) ?? [];
+    this.#batch.set(bucket, pipelines);
+    const last = pipelines.at(-1);
+    if (last !== undefined && last.length < PIPELINE_COMMANDS) last.push(...commands);
+    else pipelines.push([...commands]);
+    let sizeBytes = 0;
+    for (const words of commands) for (const word of words) sizeBytes += word.length;
+    this.sizeBytes += sizeBytes;
+    this.#batchBytes += sizeBytes;
+    this.#batchCommands += commands.length;
+    if (this.#batchCommands >= BATCH_COMMANDS || this.#batchBytes >= BATCH_BYTES) await this.#send();
   }
 
   /** Resolves when all is written. */
@@ -68,10 +52,11 @@ export class RecordWriter {
     await this.#writing;
     const batch = this.#batch;
     this.#batch = new Map();
+    this.#batchCommands = 0;
     this.#batchBytes = 0;
     this.#writing = Promise.all(
-      partsOf(batch.values()).map(([first, ...others]) =>
-        this.#commands.in(first.bucket).bring([first, ...others].flatMap(({ commands }) => commands)),
+      [...batch].flatMap(([bucket, pipelines]) =>
+        pipelines.map((commands) => this.#commands.in(bucket).bring(commands)),
       ),
     );
     // The next call of `write` or `finish` reports a failure.

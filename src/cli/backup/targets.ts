@@ -5,14 +5,14 @@
  * restore, and distinguishes a partial restore from other data.
  */
 import { QuoinError } from '../../base/errors.js';
-import { asList, asObject, type JsonObject } from '../../base/json-values.js';
+import { asList, asObject } from '../../base/json-values.js';
+import { elementsIdOf, slotPrefix } from '../../base/key-places.js';
+import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
 import type { ClusterClient } from '../../client/cluster-client.js';
 import type { Commands } from '../../client/commands.js';
-import { formatDuration, formatSize } from '../../server/configuration/index.js';
+import { type CollectionId, collectionPrefix, leftOverKey } from '../../store/collections/element-keys.js';
 import type { BucketDescription } from '../../store/types.js';
-import { requirePlaceFor } from './collections.js';
-
-export const MARK_KEY = 'quoin:restoring';
+import { findPolicyDifferences, toNewBucket } from './policies.js';
 
 export interface Target {
   /** The bucket that the backup has. */
@@ -20,6 +20,10 @@ export interface Target {
   readonly name: string;
   readonly ttlMs: number;
   readonly isLinearizable: boolean;
+  /** Names the backup in the key that marks an incomplete restore. */
+  readonly mark: string;
+  /** True if an interrupted restore of the same backup has written into the bucket. */
+  readonly isResumed: boolean;
 }
 
 /** `a=b` restores bucket a as b. */
@@ -39,47 +43,50 @@ export function renamesIn(texts: readonly string[]): ReadonlyMap<string, string>
   return renames;
 }
 
-/** Returns the properties for the HTTP API. The numbers of replicas are limited to the nodes of the cluster. */
-function propertiesOf(bucket: BucketDescription, name: string, nodes: number): JsonObject {
-  const { replication, engine, slot, ttlMs, retention, historyBytes, quorum } = bucket;
-  const atMost = (count: number): number => Math.min(count, nodes);
-  return {
-    name,
-    replication,
-    engine,
-    ...(slot === undefined ? {} : { keys: 'together' }),
-    ttl: formatDuration(ttlMs),
-    ...(quorum === undefined
-      ? {}
-      : {
-          n: atMost(quorum.n),
-          r: atMost(quorum.r),
-          w: atMost(quorum.w),
-          readRepair: quorum.readRepair,
-          hintedHandoff: quorum.hintedHandoff,
-          antiEntropy: quorum.antiEntropy,
-          firstFound: quorum.firstFound,
-          durable: quorum.durable,
-        }),
-    ...(retention === undefined
-      ? {}
-      : {
-          maxIdle: formatDuration(retention.maxIdleMs),
-          maxMemory: formatSize(retention.maxMemoryBytes),
-          eviction: retention.eviction,
-        }),
-    ...(historyBytes === undefined ? {} : { history: formatSize(historyBytes) }),
-  };
+/** Throws unless a bucket can hold the collections of a bucket of the backup. */
+export function checkHoldsCollections(
+  from: BucketDescription,
+  to: Pick<Target, 'name' | 'isLinearizable'>,
+): void {
+  if (!to.isLinearizable)
+    throw new QuoinError(
+      'NOT_SUPPORTED',
+      `bucket '${from.name}' of the backup has hashes or other collections, which bucket '${to.name}' with quorum replication cannot hold`,
+    );
+}
+
+/** Writes the mark. While a large collection is written, the mark names it, so that the next run can remove its elements. */
+export async function writeMark(
+  commands: Commands,
+  { name, mark }: Target,
+  unfinished?: { readonly key: Buffer; readonly id: CollectionId },
+): Promise<void> {
+  const parts =
+    unfinished === undefined ? [] : [unfinished.id.toString('hex'), unfinished.key.toString('hex')];
+  await commands.in(name).bring([['SET', RESTORE_MARK_KEY, [mark, ...parts].join(' ')]]);
+}
+
+/** Has the cluster remove the elements of the collection that a mark names, with a removal marker that has already expired. */
+async function removeUnfinished(bucket: Commands, [, id, key]: readonly string[]): Promise<void> {
+  if (id === undefined || key === undefined) return;
+  const marker = leftOverKey(collectionPrefix(0, Buffer.from(id, 'hex'))).subarray(slotPrefix(0).length);
+  await bucket.bring([['QUOIN.PLACE', Buffer.from(key, 'hex'), marker, '', '1']]);
+}
+
+async function readMark(bucket: Commands): Promise<string[]> {
+  const found = await bucket.read('GET', RESTORE_MARK_KEY);
+  return Buffer.isBuffer(found) ? found.toString().split(' ') : [];
 }
 
 export interface TargetsOptions {
-  readonly client: ClusterClient;
+  readonly client: Pick<ClusterClient, 'map' | 'request'>;
   readonly commands: Commands;
   /** Value of the key that marks an incomplete restore. */
   readonly mark: string;
   readonly replaces: boolean;
   /** Number of keys in the backup by bucket id, if they were counted. */
   readonly keys: ReadonlyMap<number, number> | undefined;
+  readonly warn: (text: string) => void;
 }
 
 interface Wanted {
@@ -93,8 +100,7 @@ async function stateOf(name: string, exists: boolean, { commands, mark }: Target
   if (!exists) return 'missing';
   const bucket = commands.in(name);
   if (Number(await bucket.read('DBSIZE')) === 0) return 'empty';
-  const found = await bucket.read('GET', MARK_KEY);
-  return Buffer.isBuffer(found) && found.toString() === mark ? 'begun' : 'full';
+  return (await readMark(bucket))[0] === mark ? 'begun' : 'full';
 }
 
 /** Checks that all buckets can be restored before it changes any. Returns the targets by the bucket ids of the backup. */
@@ -102,7 +108,7 @@ export async function prepareTargets(
   wanted: readonly Wanted[],
   options: TargetsOptions,
 ): Promise<ReadonlyMap<number, Target>> {
-  const { client, commands, mark, replaces } = options;
+  const { client, commands, mark, replaces, warn } = options;
   const present = new Map(
     asList((await client.request('GET', '/v1/buckets')).buckets)
       .map(asObject)
@@ -110,9 +116,8 @@ export async function prepareTargets(
   );
   for (const { bucket, name } of wanted) {
     const found = present.get(name);
-    if (found === undefined) continue;
-    const to = { name, isLinearizable: found.linearizable === true, areTogether: found.keys === 'together' };
-    requirePlaceFor(bucket, to, options.keys);
+    if (found !== undefined && options.keys?.has(elementsIdOf(bucket.id)) === true)
+      checkHoldsCollections(bucket, { name, isLinearizable: found.linearizable === true });
   }
   const states = new Map<string, State>();
   for (const { name } of wanted) states.set(name, await stateOf(name, present.has(name), options));
@@ -122,21 +127,30 @@ export async function prepareTargets(
       'BUCKET_NOT_EMPTY',
       `${full.length === 1 ? 'bucket' : 'buckets'} ${full.join(', ')} already ${full.length === 1 ? 'holds' : 'hold'} keys; nothing was restored`,
     );
-  const nodes = asList(client.map.nodes)
-    .map(asObject)
-    .filter(({ roles }) => asList(roles).includes('storage')).length;
+  const groups = asList(client.map.groups).map(asObject);
+  const groupSize = Math.max(1, ...groups.map(({ id, members }) => (id === 0 ? 0 : asList(members).length)));
   const targets = new Map<number, Target>();
   for (const { bucket, name } of wanted) {
+    const existing = present.get(name);
+    const differences = existing === undefined ? [] : findPolicyDifferences(bucket, existing, groupSize);
+    if (differences.length > 0)
+      warn(
+        `bucket '${name}' keeps its policy, which 'quoin bucket update' changes: ${differences.join('; ')}`,
+      );
     const found =
-      present.get(name) ?? (await client.request('POST', '/v1/buckets', propertiesOf(bucket, name, nodes)));
-    if (states.get(name) === 'full') await commands.in(name).write('FLUSHDB');
-    await commands.in(name).write('SET', MARK_KEY, mark);
-    targets.set(bucket.id, {
+      existing ?? (await client.request('POST', '/v1/buckets', toNewBucket(bucket, name, groupSize)));
+    const target = {
       from: bucket,
       name,
       ttlMs: Number(found.ttlMs ?? 0),
       isLinearizable: found.linearizable === true,
-    });
+      mark,
+      isResumed: states.get(name) === 'begun',
+    };
+    if (states.get(name) === 'full') await commands.in(name).write('FLUSHDB');
+    if (target.isResumed) await removeUnfinished(commands.in(name), await readMark(commands.in(name)));
+    await writeMark(commands, target);
+    targets.set(bucket.id, target);
   }
   return targets;
 }

@@ -71,19 +71,24 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
             isQuiet: json,
             atMs: options.at,
             takesNearest,
+            warn: (text) => printLine(io.stderr, `warning: ${text}`),
           });
         } finally {
           commands.close();
         }
       });
-      const { atMs, buckets, expired } = restored;
+      const { atMs, buckets, expired, skipped } = restored;
       const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0);
       if (json) {
-        printJson(io, { file, at: new Date(atMs).toISOString(), keys, expired, buckets });
+        printJson(io, { file, at: new Date(atMs).toISOString(), keys, expired, skipped, buckets });
         return;
       }
       const left = expired === 0 ? '' : `; ${keysText(expired)} had expired`;
+      const unusable = skipped === 0 ? '' : `; ${keysText(skipped)} left out`;
       const names = buckets.map(({ name }) => name).join(', ');
-      printLine(io.stdout, `restored ${keysText(keys)} as of ${momentText(atMs)} into ${names}${left}`);
+      printLine(
+        io.stdout,
+        `restored ${keysText(keys)} as of ${momentText(atMs)} into ${names}${left}${unusable}`,
+      );
     });
 }

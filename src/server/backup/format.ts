@@ -54,6 +54,8 @@ export interface BackupEnd {
 export interface BackupMoment {
   readonly moment: number;
   readonly atMs: number;
+  /** The buckets whose policy differs from that in the first piece. Absent: there is none. */
+  readonly changedBuckets?: readonly BucketDescription[];
 }
 
 export interface BackupFailure {

@@ -123,7 +123,7 @@ export class BackupRun {
         yield* this.#copiedRecords();
         for (const bucket of eventual) yield* this.#merged(bucket);
         if (everyMs === undefined) yield* this.#encoder.end();
-        else yield* this.#changes(atMs, everyMs);
+        else yield* this.#changes(atMs, everyMs, buckets);
       } catch (error) {
         const { message } = asError(error);
         yield* this.#encoder.failure({
@@ -169,7 +169,11 @@ export class BackupRun {
   }
 
   /** Ends only with an error, or when the client stops reading. */
-  async *#changes(firstAtMs: number, everyMs: number): AsyncGenerator<Buffer, void, undefined> {
+  async *#changes(
+    firstAtMs: number,
+    everyMs: number,
+    firstBuckets: readonly BucketDescription[],
+  ): AsyncGenerator<Buffer, void, undefined> {
     const { env } = this.#parts;
     const copies = this.#copies;
     const buckets = this.#linearizableIds();
@@ -190,13 +194,26 @@ export class BackupRun {
         }
       const moment = found;
       if (moment !== undefined && copies.parts.every(({ takenMoment }) => takenMoment >= moment)) {
-        yield* this.#encoder.moment({ moment, atMs: copies.atMs });
+        const changedBuckets = this.#findChanged(firstBuckets);
+        const changes = changedBuckets.length === 0 ? {} : { changedBuckets };
+        yield* this.#encoder.moment({ moment, atMs: copies.atMs, ...changes });
         found = undefined;
       }
       if (this.#linearizableIds() !== buckets)
         throw new QuoinError('BACKUP_FAILED', 'buckets were created or dropped');
       await copies.sleep(Math.min(FOLLOW_MS, everyMs));
     }
+  }
+
+  /** Returns the current descriptions of the linearizable buckets that have changed. */
+  #findChanged(before: readonly BucketDescription[]): BucketDescription[] {
+    const texts = new Map(before.map((bucket) => [bucket.id, JSON.stringify(bucket)]));
+    return (this.#parts.known.current?.buckets ?? []).filter(
+      (bucket) =>
+        replicationOf(bucket).linearizable &&
+        texts.has(bucket.id) &&
+        texts.get(bucket.id) !== JSON.stringify(bucket),
+    );
   }
 
   #linearizableIds(): string {

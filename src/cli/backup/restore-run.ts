@@ -1,0 +1,152 @@
+/** Writes the records of one backup into prepared buckets: plain strings as they are read, everything else from `staging.ts`. */
+import { LIMITS } from '../../base/limits.js';
+import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
+import type { Commands } from '../../client/commands.js';
+import type { Words } from '../../client/redis-transport.js';
+import { shownKey } from '../../engine/damage.js';
+import { headIn, piecesIn, stringIn } from '../../store/collections/stored-value.js';
+import { replicationOf } from '../../store/replication/index.js';
+import { CollectionWriter, hasExpired, joinChunks } from './collections.js';
+import { RecordWriter } from './record-writer.js';
+import type { SpooledRecord } from './sorted-spool.js';
+import type { RecordGroup, Staging } from './staging.js';
+import type { Target } from './targets.js';
+
+/** The year 9999. Eventual buckets with a time to live have no command for a key that never expires, so such keys get this time. */
+const NEVER_MS = Date.UTC(9999, 11, 31);
+/** Further warnings about single keys are only counted. */
+const MAX_WARNINGS = 20;
+
+export interface RestoredKeys {
+  readonly buckets: readonly { readonly name: string; readonly keys: number }[];
+  readonly expired: number;
+  /** Keys that no cluster can hold. Each caused a warning. */
+  readonly skipped: number;
+}
+
+export interface RestoreRunOptions {
+  readonly commands: Commands;
+  /** By the bucket ids of the backup. */
+  readonly targets: ReadonlyMap<number, Target>;
+  readonly warn: (text: string) => void;
+  /** Called often while staged records are written. */
+  readonly onProgress: () => void;
+}
+
+function toSetCommands({ ttlMs, isLinearizable }: Target, record: SpooledRecord): Words[] {
+  const { key, value, expiresAtMs } = record;
+  if (expiresAtMs !== 0) return [['SET', key, value, 'PXAT', String(expiresAtMs)]];
+  if (ttlMs === 0) return [['SET', key, value]];
+  if (!isLinearizable) return [['SET', key, value, 'PXAT', String(NEVER_MS)]];
+  return [
+    ['SET', key, value],
+    ['PERSIST', key],
+  ];
+}
+
+export class RestoreRun {
+  readonly #options: RestoreRunOptions;
+  readonly #writer: RecordWriter;
+  readonly #collections: CollectionWriter;
+  readonly #keys = new Map<Target, number>();
+  #expired = 0;
+  #skipped = 0;
+  #warnings = 0;
+  writtenKeys = 0;
+
+  constructor(options: RestoreRunOptions) {
+    this.#options = options;
+    this.#writer = new RecordWriter(options.commands);
+    this.#collections = new CollectionWriter(options.commands, this.#writer, options.onProgress);
+  }
+
+  get writtenBytes(): number {
+    return this.#writer.sizeBytes;
+  }
+
+  /** Writes a string that is stored in one record. */
+  async writeString(record: SpooledRecord): Promise<void> {
+    const target = this.#options.targets.get(record.bucketId);
+    if (target === undefined || !this.#admits(target, record)) return;
+    const value = replicationOf(target.from).linearizable ? stringIn(record.value) : record.value;
+    await this.#set(target, { ...record, value });
+  }
+
+  async #set(target: Target, record: SpooledRecord): Promise<void> {
+    this.#count(target);
+    await this.#writer.write(target.name, toSetCommands(target, record));
+  }
+
+  #count(target: Target): void {
+    this.writtenKeys++;
+    this.#keys.set(target, (this.#keys.get(target) ?? 0) + 1);
+  }
+
+  /** Returns whether a key is restored, and counts it if not. */
+  #admits(target: Target, record: SpooledRecord): boolean {
+    if (hasExpired(record)) this.#expired++;
+    else if (record.key.length <= LIMITS.maxKeyBytes) return true;
+    else {
+      // Scripts of earlier versions could write such keys.
+      this.#skipped++;
+      this.#warn(target, record, `is left out: it is longer than the limit of ${LIMITS.maxKeyBytes} bytes`);
+    }
+    return false;
+  }
+
+  #warn({ from }: Target, { key }: SpooledRecord, problem: string): void {
+    if (++this.#warnings <= MAX_WARNINGS)
+      this.#options.warn(`key ${shownKey(key)} of bucket '${from.name}' ${problem}`);
+  }
+
+  /** Writes the staged records, and removes the marks, because the restore is then complete. */
+  async finish(staging: Staging): Promise<RestoredKeys> {
+    const { commands, targets, warn, onProgress } = this.#options;
+    for (const { record, hasElements } of staging.keys()) {
+      const target = targets.get(record.bucketId);
+      if (!hasElements) await this.writeString(record);
+      // The interrupted run may have written the collection, and its elements would stay behind.
+      else if (target?.isResumed === true && record.key.length <= LIMITS.maxKeyBytes)
+        await this.#writer.write(target.name, [['DEL', record.key]]);
+      onProgress();
+    }
+    await this.#writer.finish();
+    for (const group of staging.groups()) {
+      const target = targets.get(group.metadata.bucketId);
+      if (target !== undefined && this.#admits(target, group.metadata)) await this.#writeGroup(target, group);
+      onProgress();
+    }
+    await this.#collections.finish(targets);
+    for (const { name } of targets.values()) await commands.in(name).write('DEL', RESTORE_MARK_KEY);
+    if (this.#warnings > MAX_WARNINGS) warn(`${this.#warnings - MAX_WARNINGS} more keys have such problems`);
+    const buckets = [...targets.values()].map((target) => ({
+      name: target.name,
+      keys: this.#keys.get(target) ?? 0,
+    }));
+    return { buckets, expired: this.#expired, skipped: this.#skipped };
+  }
+
+  async #writeGroup(target: Target, group: RecordGroup): Promise<void> {
+    const { metadata } = group;
+    const head = headIn(metadata.value);
+    if (head === undefined) {
+      await this.#set(target, { ...metadata, value: joinChunks(group, piecesIn(metadata.value)!) });
+      return;
+    }
+    const { isWritten, foundCount } = await this.#collections.write(target, group, head);
+    if (isWritten) this.#count(target);
+    else if (foundCount > 0) this.#expired++;
+    else this.#skipped++;
+    if (foundCount !== head.count)
+      this.#warn(target, metadata, `counts ${head.count} elements, and the backup has ${foundCount}`);
+  }
+
+  /** Writes the records that were read before a failure. */
+  async giveUp(): Promise<void> {
+    await this.#writer.finish().catch(() => undefined);
+  }
+
+  close(): Promise<void> {
+    return this.#collections.close();
+  }
+}
