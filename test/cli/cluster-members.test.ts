@@ -1,7 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
+import { Drain } from '../../src/api/status/progress.js';
 import type { NodeDescription } from '../../src/cluster/map.js';
+import { exampleOverview } from '../support/example-overview.js';
 import { createFakeCluster, type FakeNode, setAddresses } from '../support/fake-node.js';
 import { expectFailure, type Outcome, quoin } from './memory-io.js';
 
@@ -50,6 +52,27 @@ describe('removing a node', () => {
         'n4 is leaving and still holds 4 groups with 16384 slots',
         'n4 has left the cluster and holds nothing any more',
       ],
+    ]);
+  });
+
+  test('never counts up, when slots move into its groups or a report is stale', () => {
+    const { nodes, groups } = exampleOverview({ nodes: 4 });
+    const report = (...held: readonly (readonly [id: number, from: number, to: number])[]) => ({
+      nodes,
+      groups: held.map(([id, from, to]) => ({ ...groups[3]!, id, slotRanges: [{ from, to }] })),
+    });
+    const drain = new Drain('n4');
+    const seen = [
+      report([3, 100, 199], [4, 200, 299]),
+      report([3, 50, 219], [4, 200, 299]),
+      report([4, 250, 299]),
+      report([3, 50, 219], [4, 220, 299]),
+    ].map((status) => drain.update(status));
+    expect(seen.map(({ groups: count, slots }) => [count, slots])).toEqual([
+      [2, 200],
+      [2, 200],
+      [1, 50],
+      [1, 50],
     ]);
   });
 

@@ -20,13 +20,46 @@ function holds({ members, loggers = [], departing }: GroupSummary, node: string)
   return members.includes(node) || loggers.includes(node) || departing.includes(node);
 }
 
-export function holdingsOf(
-  { groups, nodes }: Pick<ClusterStatus, 'groups' | 'nodes'>,
-  node: string,
-): Holdings {
+function holdingsOf({ groups, nodes }: Pick<ClusterStatus, 'groups' | 'nodes'>, node: string): Holdings {
   const held = groups.filter((group) => holds(group, node));
   const { handsOverSlots = 0 } = nodes.find(({ id }) => id === node) ?? {};
   return { groups: held.length, slots: held.reduce((sum, { slots }) => sum + slots, 0), handsOverSlots };
+}
+
+/**
+ * Follows a leaving node over time. Its momentary holdings rise and fall: slots move into groups that it has not left yet, and the nodes that report
+ * them have maps of different epochs. So this counts only the groups and slots that it has held in every report.
+ */
+export class Drain {
+  readonly #node: string;
+  #groups: ReadonlySet<number> | undefined;
+  #slots: ReadonlySet<number> | undefined;
+  #handsOverSlots = Number.POSITIVE_INFINITY;
+
+  constructor(node: string) {
+    this.#node = node;
+  }
+
+  /** Returns what is left after this report. No figure is higher than in the report before. */
+  update(status: Pick<ClusterStatus, 'groups' | 'nodes'>): Holdings {
+    const held = status.groups.filter(
+      (group) => holds(group, this.#node) && this.#groups?.has(group.id) !== false,
+    );
+    const slots = held
+      .flatMap(({ slotRanges = [] }) => slotRanges)
+      .flatMap(({ from, to }) => Array.from({ length: to - from + 1 }, (_, offset) => from + offset));
+    this.#groups = new Set(held.map(({ id }) => id));
+    this.#slots = new Set(slots.filter((slot) => this.#slots?.has(slot) !== false));
+    // The keys of eventual buckets are shown only after the groups, and their number is not final before.
+    const { handsOverSlots } = holdingsOf(status, this.#node);
+    if (held.length === 0 && handsOverSlots > 0)
+      this.#handsOverSlots = Math.min(this.#handsOverSlots, handsOverSlots);
+    return {
+      groups: held.length,
+      slots: this.#slots.size,
+      handsOverSlots: Math.min(this.#handsOverSlots, handsOverSlots),
+    };
+  }
 }
 
 export function counted(count: number, what: string): string {

@@ -3,7 +3,7 @@
  * itself. The command only shows the progress, so it may end at any time.
  */
 import type { Command } from 'commander';
-import { describeHoldings, holdingsOf } from '../../api/status/progress.js';
+import { Drain, describeHoldings } from '../../api/status/progress.js';
 import type { ClusterStatus, NodeStatus } from '../../api/status/summary.js';
 import { QuoinError } from '../../base/errors.js';
 import { askNode } from '../../client/ask-node.js';
@@ -47,13 +47,14 @@ function untilGone(
   { timeout, json }: LeavingOptions,
   io: CliIo,
 ): Promise<boolean> {
+  const drain = new Drain(id);
   return watchUntilOver(io, json === true, async () => {
     const status = await clusterStatus(
       { map: await client.request('GET', '/v1/cluster'), login: client.login },
       timeout,
     );
     if (!status.nodes.some((node) => node.id === id)) return undefined;
-    return `${id} is leaving and still holds ${describeHoldings(holdingsOf(status, id))}`;
+    return `${id} is leaving and still holds ${describeHoldings(drain.update(status))}`;
   });
 }
 
