@@ -302,6 +302,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       transform,
       target,
     );
+    request.sentArgs = this.#parser.args;
     this.#replies.append(request);
     if (request.isWrite) this.pendingWrites++;
     this.session.tracking?.submitted(request.bucket, definition, args);

@@ -31,8 +31,10 @@ export class PendingReply implements Completion {
   readonly owner: ReplyOwner;
   /** Undefined: the request is not a known command. */
   readonly entry: CommandEntry | undefined;
-  /** The words after the name, for the slow log. */
+  /** The words after the name. */
   readonly args: readonly Buffer[];
+  /** The arguments as the client sent them, for the slow log. A script or a transaction reaches the store in an encoded form. */
+  sentArgs: readonly Buffer[];
   startedAtMs: number;
   readonly sizeBytes: number;
   readonly isWrite: boolean;
@@ -56,6 +58,7 @@ export class PendingReply implements Completion {
     this.owner = owner;
     this.entry = entry;
     this.args = args;
+    this.sentArgs = args;
     this.startedAtMs = startedAtMs;
     this.sizeBytes = sizeBytes;
     this.isWrite = isWrite;

@@ -151,7 +151,7 @@ export class ServerState {
     if (slow && this.#slowNoted < MAX_SLOW_PER_TURN) {
       this.#slowNoted++;
       const { name, link } = pending.owner.session;
-      this.slowLog.add(durationMs, entry.name, pending.args, link.remoteAddress, name);
+      this.slowLog.add(durationMs, entry.name, pending.sentArgs, link.remoteAddress, name);
     }
     const { thresholdMs } = this.latency;
     if (thresholdMs > 0 && durationMs >= thresholdMs) this.latency.add('command', durationMs);
