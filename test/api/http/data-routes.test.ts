@@ -203,6 +203,18 @@ describe('the elements of a collection', () => {
   });
 });
 
+test('counting keys does not start the logs of built-in buckets that were never used', async () => {
+  const { buckets } = (await (await get('/v1/cluster/usage')).json()) as { buckets: object[] };
+  expect(buckets).toContainEqual({ name: 'mencius', keys: 0, dataBytes: 0 });
+  expect(served.node.map()?.logs).toBeUndefined();
+});
+
+test('the slow log has a script as it was sent', async () => {
+  await run(['CONFIG', 'SET', 'slowlog-log-slower-than', 0]);
+  await run(['EVAL', 'return 1', 1, 'k']);
+  expect((await run(['SLOWLOG', 'GET', 1]))[0]).toMatch(/1\) "eval"\s+2\) "return 1"\s+3\) "1"\s+4\) "k"/);
+});
+
 test('the slow log and the usage of buckets need their rights', async () => {
   await run(['CONFIG', 'SET', 'slowlog-log-slower-than', 0]);
   await run(['SET', 'k', 'two words']);

@@ -4,6 +4,8 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../../base/errors.js';
 import { sourceUrl } from '../../../base/source-folder.js';
+import { keepsLogsFor } from '../../../cluster/logs.js';
+import { replicationOf } from '../../../store/replication/index.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION } from '../../access/needs.js';
 import { submit } from '../../gateway.js';
 import type { BucketUsage } from '../../status/key-details.js';
@@ -163,13 +165,15 @@ export const getBucketUsage: Route = {
     ),
   },
   async handle({ gateway, request }) {
-    const buckets = gateway.node.map()?.buckets ?? [];
+    const map = gateway.node.map();
+    const buckets = map?.buckets ?? [];
     const timeout = delay(COUNT_TIMEOUT_MS, undefined, { ref: false });
-    const counting = buckets.map(async (bucket) =>
-      isAllowed(request, 'dbsize', bucket.name)
-        ? await Promise.race([submit(gateway, 'dbsize', bucket, []).catch(() => undefined), timeout])
-        : undefined,
-    );
+    const counting = buckets.map(async (bucket) => {
+      if (map === undefined || !isAllowed(request, 'dbsize', bucket.name)) return undefined;
+      // The first request to a built-in bucket starts its logs in all groups for good. Until then it is empty.
+      if (replicationOf(bucket).linearizable && !keepsLogsFor(map, bucket.replication)) return 0;
+      return await Promise.race([submit(gateway, 'dbsize', bucket, []).catch(() => undefined), timeout]);
+    });
     const bytes = isAllowed(request, 'info') ? await overviewOf(gateway).bucketBytes() : undefined;
     const counts = await Promise.all(counting);
     return {
