@@ -23,7 +23,7 @@ export function withKeys(command: Command): Command {
 export function keyOf(text: string, { base64 }: KeyOptions): Buffer {
   if (base64 === true) {
     const key = Buffer.from(text, 'base64');
-    const isWhole = key.toString('base64').replace(/=+$/, '') === text.replace(/=+$/, '');
+    const isWhole = key.toString('base64').replace(/(?<!=)=+$/, '') === text.replace(/(?<!=)=+$/, '');
     if (!isWhole) throw new QuoinError('USAGE', `'${text}' is not valid base64`);
     return key;
   }

@@ -115,7 +115,13 @@ export class Machine extends CallStack {
     if (typeof value === 'number') return value;
     if (typeof value !== 'string') return undefined;
     this.#payFor(value);
-    return parseNumber(value);
+    return parseNumber(this.toCString(value));
+  }
+
+  /** Cuts a string at its first zero, where the C code of Redis does. Level 1 reads on. */
+  toCString(text: string): string {
+    const end = this.clusterLevel >= 2 ? text.indexOf('\0') : -1;
+    return end === -1 ? text : text.slice(0, end);
   }
 
   /** Of a string or a number; undefined: of anything else. */

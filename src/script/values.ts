@@ -51,11 +51,17 @@ export function isTruthy(value: LuaValue): boolean {
 
 /** An error of a script, which `pcall` catches. */
 export class LuaError extends Error {
-  readonly value: LuaValue;
+  declare readonly value: LuaValue;
 
   constructor(value: LuaValue) {
-    // The value may be a huge string, which a message would copy.
-    super('a script has raised an error');
+    // A stack trace would be most of the cost of `pcall`, and a message would copy a value that may be huge.
+    const { stackTraceLimit } = Error;
+    Error.stackTraceLimit = 0;
+    try {
+      super('a script has raised an error');
+    } finally {
+      Error.stackTraceLimit = stackTraceLimit;
+    }
     this.value = value;
   }
 }

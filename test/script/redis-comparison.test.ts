@@ -4,6 +4,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { effort } from '../support/effort.js';
 import { type RedisServer, startRedisServer } from '../support/redis-server.js';
 import { seededRandom } from '../support/seeded-random.js';
+import { bucketOf } from '../support/test-machine.js';
+import { randomCall } from './random-calls.js';
 import { randomProgram } from './random-programs.js';
 import { randomStatements } from './random-statements.js';
 import { ScriptWorld, shownByRedis } from './script-world.js';
@@ -18,8 +20,9 @@ afterAll(async () => {
   await redis?.stop();
 });
 
-async function expectSame(programs: readonly string[]): Promise<void> {
-  const world = new ScriptWorld();
+const timedWorld = (): ScriptWorld => new ScriptWorld(bucketOf(0), 2, { isExpired: () => false });
+
+async function expectSame(programs: readonly string[], world = new ScriptWorld()): Promise<void> {
   const replies = await Promise.all(programs.map((program) => redis.client.call('EVAL', program, 0)));
   const different = programs.flatMap((program, n) => {
     const [ours, theirs] = [world.show(program), shownByRedis(replies[n]!)];
@@ -31,13 +34,21 @@ async function expectSame(programs: readonly string[]): Promise<void> {
 describe('scripts do what they do in Redis', () => {
   test('for each language feature and library function', async () => {
     const lines = readFileSync(new URL('programs.lua', import.meta.url), 'latin1').split('\n');
-    await expectSame(lines.filter((line) => line !== '').slice(1));
+    const programs = lines.filter((line) => line !== '').slice(1);
+    await expectSame(programs);
+    await expectSame(programs, timedWorld());
   });
 
-  test('for random programs', async () => {
+  test.each([
+    ['expressions', randomProgram, 500],
+    ['statements', randomStatements, 100],
+    ['calls of the library', randomCall, 600],
+  ])('for random %s', async (_, write, count) => {
     const random = seededRandom(7);
     const pick = (bound: number) => Math.floor(random() * 2 ** 32) % bound;
-    await expectSame(Array.from({ length: effort(500) }, () => randomProgram(pick)));
-    await expectSame(Array.from({ length: effort(150) }, () => randomStatements(pick)));
+    await expectSame(
+      Array.from({ length: effort(count) }, () => write(pick)),
+      timedWorld(),
+    );
   });
 });

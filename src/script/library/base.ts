@@ -39,7 +39,9 @@ export function addBase(machine: Machine): void {
   fill(machine.globals, {
     assert: (...args) => {
       if (isTruthy(anyOf(machine, args, 1))) return args;
-      throw machine.error(args[1] === undefined ? 'assertion failed!' : textOf(machine, args, 2));
+      throw machine.error(
+        args[1] === undefined ? 'assertion failed!' : machine.toCString(textOf(machine, args, 2)),
+      );
     },
     collectgarbage: (option) => (option === 'count' ? COLLECTED_KB : 0),
     error: (value, level) => {
@@ -82,8 +84,12 @@ export function addBase(machine: Machine): void {
         ],
       );
     },
-    rawequal: (left, right) => machine.rawEquals(left, right),
-    rawget: (...args) => tableOf(machine, args, 1).get(args[1]),
+    rawequal: (...args) => {
+      if (machine.clusterLevel >= 2) anyOf(machine, args, Math.min(2, args.length + 1));
+      return machine.rawEquals(args[0], args[1]);
+    },
+    rawget: (...args) =>
+      tableOf(machine, args, 1).get(machine.clusterLevel >= 2 ? anyOf(machine, args, 2) : args[1]),
     rawset: (...args) => {
       const table = tableOf(machine, args, 1);
       anyOf(machine, args, 2);
@@ -115,14 +121,15 @@ export function addBase(machine: Machine): void {
       const text = textOf(machine, args, 1);
       if (base < 2 || base > 36) throw machine.argumentError(2, 'base out of range');
       machine.work(4 * text.length);
-      return parseWhole(text, base);
+      return parseWhole(machine.toCString(text), base);
     },
     tostring: (...args) => machine.describe(anyOf(machine, args, 1)),
     type: (...args) => typeName(anyOf(machine, args, 1)),
     unpack: (...args) => {
       const table = tableOf(machine, args, 1);
       const from = integerOf(machine, args, 2, 1);
-      const to = args[2] === undefined ? table.length() : numberOf(machine, args, 3);
+      const toNumber = machine.clusterLevel >= 2 ? integerOf : numberOf;
+      const to = args[2] === undefined ? table.length() : toNumber(machine, args, 3);
       if (from > to) return NOTHING;
       if (to - from >= machine.maxResults) throw machine.error('too many results to unpack');
       const values: LuaValue[] = [];

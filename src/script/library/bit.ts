@@ -41,7 +41,8 @@ export function addBit(machine: Machine): void {
     rshift: shifted((bits, count) => bits >>> count),
     tobit: (...args) => bitsOf(args, 1),
     tohex: (...args) => {
-      const digits = args[1] === undefined ? 8 : bitsOf(args, 2);
+      const isDefault = machine.clusterLevel >= 2 ? args.length < 2 : args[1] === undefined;
+      const digits = isDefault ? 8 : bitsOf(args, 2);
       const text = (bitsOf(args, 1) >>> 0)
         .toString(16)
         .padStart(8, '0')

@@ -62,7 +62,7 @@ function print(machine: Machine, args: readonly LuaValue[], position: number, di
   const { letter, precision } = directive;
   switch (letter) {
     case 'c':
-      return pad(String.fromCharCode(numberOf(machine, args, position) & 255), directive);
+      return machine.toCString(pad(String.fromCharCode(numberOf(machine, args, position) & 255), directive));
     case 'd':
     case 'i':
       return whole(toLong(numberOf(machine, args, position)), directive);

@@ -33,12 +33,19 @@ const TOKENS: Readonly<Record<string, string>> = {
   f: 'T_BOOLEAN',
   n: 'T_NULL',
 };
+const SCALAR_TOKENS: Readonly<Record<string, string>> = {
+  string: 'T_STRING',
+  number: 'T_NUMBER',
+  boolean: 'T_BOOLEAN',
+};
 
 export class JsonDecoder {
   readonly #machine: Machine;
   readonly #text: string;
   readonly #maxDepth: number;
   #at = 0;
+  /** What an error says was expected where a token is invalid. */
+  #expectation = 'value';
 
   constructor(machine: Machine, text: string, maxDepth: number) {
     this.#machine = machine;
@@ -70,13 +77,20 @@ export class JsonDecoder {
 
   #expected(what: string): Error {
     const character = this.#next();
+    if (this.#machine.clusterLevel >= 2 && !'{}[]:,'.includes(character)) {
+      // lua-cjson reads the whole token first, and reports its errors instead.
+      const position = this.#at + 1;
+      this.#expectation = what;
+      const found = SCALAR_TOKENS[typeof this.#value(0)] ?? 'T_NULL';
+      return this.#machine.error(`Expected ${what} but found ${found} at character ${position}`);
+    }
     const isNumber = /[\d-]/.test(character);
     const found = character === '' ? 'T_END' : isNumber ? 'T_NUMBER' : (TOKENS[character] ?? 'invalid token');
     return this.#machine.error(`Expected ${what} but found ${found} at character ${this.#at + 1}`);
   }
 
   #invalid(what: string, at = this.#at): Error {
-    return this.#machine.error(`Expected value but found ${what} at character ${at + 1}`);
+    return this.#machine.error(`Expected ${this.#expectation} but found ${what} at character ${at + 1}`);
   }
 
   #word(word: string, value: LuaValue): LuaValue {
@@ -110,8 +124,9 @@ export class JsonDecoder {
     }
     const start = this.#at;
     const number = parseNumber(this.#match(NUMBER));
-    if (number === undefined) throw this.#invalid('invalid token', start);
-    return number;
+    if (number !== undefined) return number;
+    const hasSign = this.#machine.clusterLevel >= 2 && /[+-]/.test(this.#text[start]!);
+    throw this.#invalid(hasSign ? 'invalid number' : 'invalid token', start);
   }
 
   #deeper(depth: number): number {

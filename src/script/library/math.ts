@@ -95,7 +95,10 @@ export function addMath(machine: Machine, random: RandomNumbers): void {
     modf: (...args) => {
       const value = numberOf(machine, args, 1);
       const whole = Math.trunc(value);
-      return [whole, Number.isFinite(value) ? value - whole : value - value || 0];
+      const fraction = Number.isFinite(value) ? value - whole : 0;
+      // In C a zero fraction has the sign of the number.
+      const isNegative = value < 0 || Object.is(value, -0);
+      return [whole, machine.clusterLevel >= 2 && fraction === 0 && isNegative ? -0 : fraction];
     },
     pow: (...args) => machine.raise(numberOf(machine, args, 1), numberOf(machine, args, 2)),
     rad: plain((value) => value * (Math.PI / 180)),

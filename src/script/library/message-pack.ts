@@ -126,7 +126,7 @@ class Unpacker {
 
   #table(count: number, isMap: boolean): LuaTable {
     const machine = this.#machine;
-    if (count > this.left) throw machine.error('Missing bytes in input.');
+    if (machine.clusterLevel < 2 && count > this.left) throw machine.error('Missing bytes in input.');
     if (machine.words < WORDS_OF_LEVEL) machine.overflow();
     machine.words -= WORDS_OF_LEVEL;
     const table = new LuaTable();

@@ -57,8 +57,9 @@ export function addRedis(machine: Machine, present: Present): void {
       const [text] = args;
       if (args.length !== 1 || typeof text !== 'string')
         return errorTable('ERR wrong number or type of arguments');
-      if (name === 'err') machine.scan(text.length);
-      return new LuaTable([], 1).with(name, name === 'err' ? errorText(text) : text);
+      if (name === 'ok') return new LuaTable([], 1).with(name, text);
+      machine.scan(text.length);
+      return errorTable(errorText(machine.toCString(text)));
     };
   };
   const redis = fill(new LuaTable(), {
@@ -94,8 +95,13 @@ export function addRedis(machine: Machine, present: Present): void {
       return NOTHING;
     },
     sha1hex: (...args) => {
-      if (args.length !== 1) throw machine.error('wrong number of arguments');
-      const text = textOf(machine, args, 1);
+      const isLevel1 = machine.clusterLevel < 2;
+      if (args.length !== 1)
+        throw isLevel1
+          ? machine.error('wrong number of arguments')
+          : new LuaError(errorTable('ERR wrong number of arguments'));
+      // Redis hashes any other value as an empty string.
+      const text = isLevel1 ? textOf(machine, args, 1) : (machine.toText(args[0]) ?? '');
       machine.spendBytes(4 * text.length);
       machine.spend(STEPS_OF_CALL);
       return createHash('sha1').update(text, 'latin1').digest('hex');

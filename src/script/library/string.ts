@@ -9,7 +9,9 @@ import { format } from './format.js';
 import { Matcher } from './patterns.js';
 import { ByteReplacer } from './string-builder.js';
 
-const SPECIAL = /[\^$*+?.()[\]%-]/;
+/** `find` searches for a pattern without these characters as plain text. */
+const SPECIAL = /[\^$*+?.([%-]/;
+const SPECIAL_AT_LEVEL_1 = /[\^$*+?.()[\]%-]/;
 const TO_LOWER = new ByteReplacer(/[A-Z]/, (letter) => letter.toLowerCase());
 const TO_UPPER = new ByteReplacer(/[a-z]/, (letter) => letter.toUpperCase());
 
@@ -26,7 +28,8 @@ function search(machine: Machine, args: readonly LuaValue[], wantsPositions: boo
     text.length,
     Math.max(0, fromStart(integerOf(machine, args, 3, 1), text.length) - 1),
   );
-  if (wantsPositions && (isTruthy(args[3]) || !SPECIAL.test(pattern))) {
+  const special = machine.clusterLevel >= 2 ? SPECIAL : SPECIAL_AT_LEVEL_1;
+  if (wantsPositions && (isTruthy(args[3]) || !special.test(pattern))) {
     const found = findText(text, pattern, start, machine);
     machine.spendBytes((found === -1 ? text.length : found) - start + pattern.length);
     return found === -1 ? undefined : [found + 1, found + pattern.length];

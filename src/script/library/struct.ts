@@ -118,17 +118,19 @@ function unpack(machine: Machine, args: readonly LuaValue[]): LuaResult {
     if (at + size > text.length) throw machine.argumentError(2, 'data string too short');
     if (letter === 's') {
       const end = text.indexOf('\0', at);
-      if (end === -1) machine.scan(text.length);
-      if (end === -1) throw machine.argumentError(2, 'unfinished string in data');
+      if (end === -1) {
+        machine.scan(text.length);
+        const problem = 'unfinished string in data';
+        throw machine.clusterLevel >= 2 ? machine.error(problem) : machine.argumentError(2, problem);
+      }
       values.push(text.slice(at, end));
       size = end - at + 1;
     } else if (letter === 'c') {
       if (size === 0) {
         const length = values.pop();
         if (typeof length !== 'number') throw machine.error("format 'c0' needs a previous size");
-        size = length;
+        size = machine.clusterLevel >= 2 ? Math.trunc(length) : length;
         const isInvalid = machine.clusterLevel >= 2 && !(size >= 0);
-        if (machine.clusterLevel >= 2) size = Math.trunc(size);
         if (isInvalid || at + size > text.length) throw machine.argumentError(2, 'data string too short');
       }
       values.push(text.slice(at, at + size));
