@@ -61,7 +61,7 @@ export class RestoreCluster {
       method === 'GET'
         ? { buckets: [...this.buckets.values()].map(bucketJson) }
         : bucketJson(this.createBucket(body!));
-    return Promise.resolve(answer as JsonObject);
+    return Promise.resolve(answer);
   }
 
   /** Runs a command, and sends a large value in chunks as the router does. */

@@ -183,7 +183,7 @@ test('a new bucket gets every field of the policy, and an existing one is compar
     const source = describeBucket(1, pickPolicy(random, 'source', [...LINEARIZABLE, 'quorum', 'quorum']));
     const target = describeBucket(2, toNewBucket(source, 'target', 3));
     expect(toPolicy(target)).toEqual(toPolicy(source));
-    expect(findPolicyDifferences(source, bucketJson(target) as JsonObject, 3)).toEqual([]);
+    expect(findPolicyDifferences(source, bucketJson(target), 3)).toEqual([]);
   }
 });
 
