@@ -11,12 +11,12 @@ test.each([
 ] as const)('a $topology cluster begins with two of three nodes, and takes in the third', async (options) => {
   const world = new NodeWorld(`late ${options.topology}`, 3);
   const [first, second] = [await world.start(0, options), await world.start(1, options)];
-  await world.pass(10_000);
+  await world.pass(4000);
   expect(first.map()).toBeUndefined();
   expect(first.state().reason).toContain('waiting for node-2:9001');
-  await world.until('it has begun', () => first.map() !== undefined && second.map() !== undefined);
+  await world.until('it has begun', () => first.map() !== undefined && second.map() !== undefined, 4000);
   expect(first.map()!.clusterId).toBe(second.map()!.clusterId);
-  await world.until('both are ready', () => first.ready() && second.ready());
+  await world.until('both are ready', () => first.ready() && second.ready(), 2000);
   for (const bucket of ['default', 'eventual'])
     expect(await world.run(second, ['SET', 'k', 'early'], { bucket })).toBe('+OK');
   const late = await world.start(2, options);
@@ -41,4 +41,21 @@ test.each([
   for (const bucket of ['default', 'eventual'])
     expect(await world.run(late, ['GET', 'k'], { bucket })).toBe('early');
   expect(world.failures.size).toBe(0);
+});
+
+test('a cluster begins as soon without the first address of the list', async () => {
+  const world = new NodeWorld('late first', 3);
+  const nodes = [await world.start(1), await world.start(2)];
+  await world.until('both are ready', () => nodes.every((node) => node.ready()), 10_000);
+});
+
+test('first nodes that start one after the other all begin the cluster', async () => {
+  const world = new NodeWorld('one by one', 5);
+  const nodes = [await world.start(0), await world.start(1), await world.start(2)];
+  for (const number of [3, 4]) {
+    await world.pass(4000);
+    nodes.push(await world.start(number));
+  }
+  await world.until('it has begun', () => nodes[0]!.map() !== undefined);
+  expect(nodes[0]!.map()!.nodes).toHaveLength(5);
 });

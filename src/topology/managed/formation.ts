@@ -22,8 +22,11 @@ import type { PlacementName } from '../../placement/index.js';
 import { bucketText, usersText } from '../settings-text.js';
 import { FoundingVotes, type VoteFile } from './founding-votes.js';
 
-/** How long a majority waits for the other first nodes. */
-export const FOUNDING_PATIENCE_MS = 30_000;
+/**
+ * How long a majority waits for the next first node. Nodes that are started together come within this time. A later one loses
+ * nothing but the time that its share of the slots takes to migrate.
+ */
+export const FOUNDING_PATIENCE_MS = 5000;
 /** Interval between the ballots of different first nodes, so that they rarely disturb each other. */
 const BALLOT_MS = 3000;
 
@@ -152,7 +155,8 @@ export class Formation {
   /** To be called regularly: a majority waits only for a limited time. */
   tick(nowMs: number): void {
     if (this.#done || this.#joinsOthers || this.#heard.size < this.#votes.majority) return;
-    this.#proposeAtMs ??= nowMs + FOUNDING_PATIENCE_MS + BALLOT_MS * this.#join.indexOf(this.#host.self.grpc);
+    const rank = this.#join.filter((address) => this.#heard.has(address)).indexOf(this.#host.self.grpc);
+    this.#proposeAtMs ??= nowMs + FOUNDING_PATIENCE_MS + BALLOT_MS * rank;
     if (nowMs < this.#proposeAtMs) return;
     this.#proposeAtMs = nowMs + BALLOT_MS * this.#join.length;
     this.#votes.propose(this.#unmet);
@@ -229,6 +233,8 @@ export class Formation {
       );
       return false;
     }
+    // While nodes keep coming, the rest of them is probably starting too.
+    if (!this.#heard.has(node.grpc)) this.#proposeAtMs = undefined;
     this.#heard.set(node.grpc, node);
     if (hello.vote === undefined) this.#withoutVote.add(node.grpc);
     else this.#votes.hear(node, hello.vote, this.#unmet);
