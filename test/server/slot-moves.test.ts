@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { patchHidden, patchMethod, undoAll } from '../../sim/patch.js';
 import { SeededRandom } from '../../sim/random.js';
+import { type Logger, SILENT_LOGGER } from '../../src/base/logger.js';
 import { slotOf } from '../../src/base/slots.js';
 import type { LogEntry } from '../../src/protocol/log-core.js';
 import { DataReplica } from '../../src/replication/log/data-replica.js';
@@ -294,3 +295,47 @@ async function requireAll(world: NodeWorld, load: Load, nodes: readonly Node[]):
     expect(await world.run(nodes[0]!, ['GET', key])).toBe(String(count));
   expect(world.failures.size).toBe(0);
 }
+
+test('a member that was away while slots moved fetches them without reporting damage', async () => {
+  const world = new NodeWorld('away', 5);
+  const warnings: unknown[] = [];
+  const logger: Logger = { ...SILENT_LOGGER, warn: (_, message) => void warnings.push(message) };
+  const nodes = await world.startAll();
+  const { groups } = nodes[0]!.map()!;
+  const source = groups.find(({ id }) => id === 1)!;
+  const target = groups.find(
+    ({ id, members }) => id > 1 && members.some((node) => !source.members.includes(node)),
+  )!;
+  const away = nodes.findIndex(({ id }) => target.members.includes(id) && !source.members.includes(id));
+  const asked = nodes.find(({ id }) => id === source.members[0])!;
+  const slot = slotOf(bytes(KEYS[0]!));
+  await world.run(asked, ['SET', KEYS[0]!, 'moved']);
+  world.crash(away);
+  await world.settled(asked.moveSlots([{ first: slot, last: slot, group: target.id }]));
+  await world.until('the slot has arrived', () => hasMoved([asked]));
+  const back = await world.start(away, { logger });
+  const holder = nodes.find(({ id }) => id !== back.id && target.members.includes(id))!;
+  await world.until(
+    'it has the slot',
+    () => back.ready() && back.digestOfSlot(slot) === holder.digestOfSlot(slot),
+  );
+  await world.pass(2000);
+  expect(back.counters()).toMatchObject({ slotsMissing: 0, slotsRepaired: 0 });
+  expect(warnings.join()).not.toContain('may be failing');
+
+  // Damage in the same slot is still reported.
+  const stop = patchMethod(
+    DataReplica.prototype,
+    'tick',
+    (original) =>
+      function (this: DataReplica, nowMs) {
+        if (this.host.self === back.id && this.group === target.id) {
+          stop();
+          this.repairSlots([slot]);
+        }
+        original.call(this, nowMs);
+      },
+  );
+  await world.until('it warns', () => warnings.join().includes('may be failing'));
+  expect(back.counters().slotsRepaired).toBe(1);
+});

@@ -174,7 +174,11 @@ export class RecordRepair implements DamageStatistics {
   }
 
   #addSlots({ part }: DamagedRecord, slots: Set<number>): void {
-    for (const slot of this.#copies.slotsOf(part)) if (!this.#isMissing(slot)) slots.add(slot);
+    for (const slot of this.#copies.slotsOf(part)) {
+      // A restart forgets why a slot went missing.
+      if (this.#isMissing(slot)) this.#replica.machine.slotRepairs.causes.markDamaged(slot);
+      else slots.add(slot);
+    }
   }
 
   /** Is the slot already being copied? */

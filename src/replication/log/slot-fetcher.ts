@@ -1,7 +1,8 @@
 /**
  * Fetches the slots that this replica needs from the other members of its group. There are two reasons:
  *
- * - a slot is *missing*: it cannot be read here, or is wrong. The log goes on meanwhile, and the slot catches up from it;
+ * - a slot is *missing*: it cannot be read here, is wrong, or migrated to the group while this replica was behind. The log goes on
+ *   meanwhile, and the slot catches up from it;
  * - this replica gets a new *state* (`snapshot-receiver.ts`), because it is new or too far behind the log. The log here waits
  *   until all slots are there.
  *
@@ -16,7 +17,8 @@
  * - a member with missing slots keeps its log (`Replica.checkpointed`): otherwise members that are behind would need a snapshot
  *   from it, and lose these slots, which perhaps only they still have. For the same reason it gives no state to new members,
  *   because old members leave after they join;
- * - a slot counts as repaired when a checkpoint has made it durable. After a restart before that it is missing again.
+ * - a slot counts as repaired when a checkpoint has made it durable. After a restart before that it is missing again;
+ * - only slots that were damaged on this node count as repaired, because the count tells operators to replace the disk.
  */
 import { ByteReader } from '../../base/bytes.js';
 import { decode, encode } from '../../base/codec.js';
@@ -82,9 +84,10 @@ export class SlotFetcher implements SlotTarget, StateRest {
   #patienceMs = FIRST_PATIENCE_MS;
   #nextAskMs = 0;
   #ledWithoutSinceMs: number | undefined;
-  /** Repaired slots that are not durable yet. */
-  #undurable = 0;
-  /** Slots that were missing, and are repaired and durable. */
+  /** Whether fetched slots are not durable yet, and how many of them were damaged. */
+  #needsCheckpoint = false;
+  #undurableRepairs = 0;
+  /** Slots that were damaged, and are repaired and durable. */
   repairedSlots = 0;
 
   constructor(replica: SlotReplica) {
@@ -142,10 +145,11 @@ export class SlotFetcher implements SlotTarget, StateRest {
 
   /** Slots that could not be fetched are missing from now on. */
   endState(): void {
-    const left = this.#state?.left.keys() ?? [];
+    const left = [...(this.#state?.left.keys() ?? [])];
     this.#state = undefined;
     this.#transfer = undefined;
     this.#replica.machine.declareMissing(left);
+    this.#replica.machine.slotRepairs.causes.markUndamaged(left);
   }
 
   // Questions
@@ -374,10 +378,12 @@ export class SlotFetcher implements SlotTarget, StateRest {
   #catchUp(): void {
     const { machine } = this.#replica;
     if (machine.slotRepairs.lateSlots.size === 0) return;
-    this.#undurable += machine.slotRepairs.catchUp(
+    const missingBefore = machine.missingSlots.size;
+    this.#undurableRepairs += machine.slotRepairs.catchUp(
       (index) => this.#replica.payloadOf(index),
       LIMITS.maxCommittedBytesPerTurn,
     );
+    this.#needsCheckpoint ||= this.#undurableRepairs > 0 || machine.missingSlots.size < missingBefore;
     if (machine.missingSlots.size > 0) return;
     this.#sources.clear();
     this.#makeDurable();
@@ -394,9 +400,10 @@ export class SlotFetcher implements SlotTarget, StateRest {
   }
 
   #makeDurable(): void {
-    const slots = this.#undurable;
-    if (slots === 0) return;
-    this.#undurable = 0;
+    if (!this.#needsCheckpoint) return;
+    const slots = this.#undurableRepairs;
+    this.#needsCheckpoint = false;
+    this.#undurableRepairs = 0;
     this.#replica.host.checkpointer.request(() => {
       this.repairedSlots += slots;
     });

@@ -40,6 +40,8 @@ export interface LateCommands {
 
 export class MissingSlots {
   readonly #slots = new Set<number>();
+  /** The slots that are missing for another reason than damage on this node. */
+  readonly #undamaged = new Set<number>();
   /** Absent: the records here are of no use. */
   readonly #ages = new Map<number, RecordsAge>();
   /**
@@ -96,8 +98,25 @@ export class MissingSlots {
     for (const slot of slots.sort((left, right) => left - right)) writer.u16(slot);
   }
 
+  /** The encoded slots do not say why they are missing, and may be those of another replica. So they do not count as damaged. */
   read(reader: ByteReader): void {
     for (let left = reader.varint(); left > 0; left--) this.add(reader.u16());
+    this.markUndamaged(this.#slots);
+  }
+
+  /** Notes that these slots are missing only because this replica has not received them. */
+  markUndamaged(slots: Iterable<number>): void {
+    for (const slot of slots) if (this.#slots.has(slot)) this.#undamaged.add(slot);
+  }
+
+  /** Notes that damaged records have been found in the slot, whatever it went missing for. */
+  markDamaged(slot: number): void {
+    this.#undamaged.delete(slot);
+  }
+
+  /** Returns whether the slot is missing because its records on this node were damaged or wrong. */
+  isDamaged(slot: number): boolean {
+    return this.#slots.has(slot) && !this.#undamaged.has(slot);
   }
 
   /** `nextVersion`: the records here reflect all commands before this one; undefined: they are of no use. */
@@ -135,11 +154,13 @@ export class MissingSlots {
   delete(slot: number): boolean {
     this.#ages.delete(slot);
     this.#since.delete(slot);
+    this.#undamaged.delete(slot);
     return this.#slots.delete(slot);
   }
 
   clear(): void {
     this.#slots.clear();
+    this.#undamaged.clear();
     this.#ages.clear();
     this.#since.clear();
   }

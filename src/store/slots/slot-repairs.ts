@@ -83,11 +83,17 @@ export class SlotRepairs implements RemainsSource {
     return this.#host.late.slots;
   }
 
-  /** Lets late slots catch up, by at most `maxBytes` of the log. Returns the number of slots that are whole again. */
+  /** Tells the slots that are missing because of damage from those that this replica has not received. */
+  get causes(): Pick<MissingSlots, 'markDamaged' | 'markUndamaged'> {
+    return this.#host.missing;
+  }
+
+  /** Lets late slots catch up, by at most `maxBytes` of the log. Returns the number of damaged slots that are whole again. */
   catchUp(payloadOf: PayloadOf, maxBytes: number): number {
     const slots = this.#host.late.catchUp(payloadOf, maxBytes);
+    const repaired = slots.filter((slot) => this.#host.missing.isDamaged(slot));
     this.#areWhole(slots);
-    return slots.length;
+    return repaired.length;
   }
 
   #areWhole(slots: readonly number[]): void {
