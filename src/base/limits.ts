@@ -27,7 +27,10 @@ export const LIMITS = {
   maxTransactionCommands: 16_384,
   /** A gathered batch is closed when it has grown past this; one larger command still makes a batch of its own. */
   maxEntryBytes: 1 * MIB,
-  /** Slots that move from one group to another at a time: requests for them wait until they have arrived. */
+  /**
+   * Slots that move from one group to another at a time: requests for them wait until they have arrived. Group 0 computes the
+   * active slots of the map from it, so another value needs a new level.
+   */
   maxMovingSlots: 64,
   /** Slots of eventual buckets whose replicas change at a time; further slots wait to move until fewer are changing. */
   maxChangingSlots: 1024,

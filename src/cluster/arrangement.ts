@@ -6,9 +6,11 @@
  * - a group that owns slots is in the map, and so are all nodes that may belong to a group;
  * - the founders of a group never change: only they begin without a state.
  */
+import { levelOf } from '../base/levels.js';
 import { PLACEMENTS } from '../placement/index.js';
 import type { Placed } from '../placement/placement.js';
 import type { NodeId } from '../protocol/log-core.js';
+import { findBegunMoves } from './active-slots.js';
 import { keepsLogs, withLogReplicas } from './log-replicas.js';
 import {
   type Arrangement,
@@ -54,12 +56,27 @@ export function arrangementOf({ arrangement, groups, nodes }: ClusterMap): Arran
   return { placement: 'balanced', replicas, nextGroup };
 }
 
-/** The map's placement applied to these nodes. */
-export function placedFor(map: ClusterMap, nodes: readonly NodeDescription[]): Placed {
+/**
+ * Returns the owners from which a change of nodes is planned. From level 2 on these leave out the migrations that have not begun,
+ * so that the placement leaves a slot where it is if it can.
+ */
+function findBaseOwners(map: ClusterMap): Uint16Array {
+  if (levelOf(map) < 2 || map.moves === undefined) return plannedOwners(map);
+  const owners = map.slotOwners.slice();
+  for (const [slot, { to }] of findBegunMoves(map)) owners[slot] = to;
+  return owners;
+}
+
+/** The map's placement applied to these nodes, starting from these owners. */
+export function placedFor(
+  map: ClusterMap,
+  nodes: readonly NodeDescription[],
+  slotOwners = findBaseOwners(map),
+): Placed {
   const { placement, replicas, nextGroup } = arrangementOf(map);
   return PLACEMENTS[placement](nodes.filter(storesData), replicas, {
     groups: map.groups,
-    slotOwners: plannedOwners(map),
+    slotOwners,
     nextGroup,
   });
 }

@@ -49,6 +49,7 @@ const FIELDS: Readonly<Record<keyof EncodedMap, true>> = {
   slots: true,
   moves: true,
   movesPausedSince: true,
+  activeSlots: true,
   foundingSlots: true,
   buckets: true,
   joined: true,

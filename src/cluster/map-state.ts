@@ -4,6 +4,7 @@
  */
 
 import { QuoinError } from '../base/errors.js';
+import { withActiveSlots } from './active-slots.js';
 import { createBucket, dropBucket, flushBucket, updateBucket } from './bucket-changes.js';
 import { raiseLevel } from './level-changes.js';
 import type { ClusterMap } from './map.js';
@@ -56,8 +57,10 @@ export class MapState {
     const remembered = this.#answers.to(requestId);
     if (remembered !== undefined) return { requestId, answer: remembered };
     const { answer, changed } = resultOrRefusal(this.#map, change);
-    if (changed !== undefined)
-      this.#map = withReplicaChanges(this.#map, { ...this.#map, ...changed, epoch: this.#map.epoch + 1 });
+    if (changed !== undefined) {
+      const next = withActiveSlots(this.#map, { ...this.#map, ...changed, epoch: this.#map.epoch + 1 });
+      this.#map = withReplicaChanges(this.#map, next);
+    }
     this.#answers.remember(requestId, answer);
     return { requestId, answer };
   }

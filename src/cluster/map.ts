@@ -160,6 +160,8 @@ export interface ClusterMap {
   readonly moves?: readonly SlotMovement[] | undefined;
   /** Epoch since which no further slot begins to move: movements with greater numbers have not begun. Absent: movements are not paused. */
   readonly movesPausedSince?: number | undefined;
+  /** The slots whose next movement may begin, as ranges with both ends (`active-slots.ts`). Absent: all. @level 2 */
+  readonly activeSlots?: readonly (readonly [first: number, last: number])[];
   /** The owners before any slot moved, with which the logs of their groups begin. Absent: no slot has moved. */
   readonly foundingSlots?: readonly OwnedSlots[];
   readonly buckets: readonly BucketDescription[];

@@ -3,8 +3,7 @@
  * slot.
  *
  * A movement that may have begun is never cancelled: its slot may be between two groups. When the plan changes, the slot arrives
- * first and then continues from there, as a second movement. Only movements planned while movements are paused cannot have begun:
- * no group asks for their slots before the pause ends.
+ * first and then continues from there, as a second movement. All others are cancelled (`active-slots.ts`).
  *
  * Invariants:
  * - the numbers of movements grow: a slot's next movement has a greater number than all before;
@@ -12,6 +11,7 @@
  */
 import { SLOT_COUNT } from '../base/slots.js';
 import { raft } from '../store/replication/raft.js';
+import { findBegunMoves } from './active-slots.js';
 import { storesData, tidied } from './arrangement.js';
 import { loggedReplications } from './logs.js';
 import type { ClusterMap, OwnedSlots, SlotMovement } from './map.js';
@@ -65,7 +65,7 @@ export function planSlots(
   wanted: readonly OwnedSlots[],
   plannedFor: number = map.epoch,
 ): ChangeResult {
-  const { slotOwners, groups, moves = [], epoch, movesPausedSince = epoch } = map;
+  const { slotOwners, groups, moves = [], epoch } = map;
   if (plannedFor !== epoch)
     return refused(
       'MOVES_REFUSED',
@@ -88,13 +88,14 @@ export function planSlots(
       );
   }
   const legs = legsOf(moves);
+  const begunMoves = findBegunMoves(map);
   let hasChanged = false;
   for (const { first, last, group } of wanted)
     for (let slot = first; slot <= last; slot++) {
       const present = legs.get(slot) ?? [];
       const owner = slotOwners[slot]!;
       if ((present.at(-1)?.to ?? owner) === group) continue;
-      const begun = present.slice(0, 1).filter(({ movement }) => movement <= movesPausedSince);
+      const begun = present.slice(0, 1).filter(({ movement }) => movement === begunMoves.get(slot)?.movement);
       const from = begun[0]?.to ?? owner;
       const next = from === group ? begun : [...begun, { from, to: group, movement: epoch + 1 }];
       legs.set(slot, next);

@@ -1,10 +1,12 @@
 import { describe, expect, test } from 'vitest';
+import { findActiveMoves } from '../../src/cluster/active-slots.js';
 import { firstMap } from '../../src/cluster/formation.js';
 import { foundingSlotsOf } from '../../src/cluster/logs.js';
 import type { ClusterMap, OwnedSlots, SlotMovement } from '../../src/cluster/map.js';
 import type { ArrivedSlots, MapAnswer } from '../../src/cluster/map-change.js';
 import { decodeMap, encodeMap, ownedRanges } from '../../src/cluster/map-codec.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
+import { movingSlotsOf } from '../../src/cluster/slot-changes.js';
 import type { PlacementName } from '../../src/placement/index.js';
 import { describeNode } from '../support/fake-node.js';
 
@@ -13,9 +15,26 @@ class State {
   readonly state: MapState;
   #requests = 0;
 
-  constructor(placement: PlacementName = 'balanced') {
+  constructor(placement: PlacementName = 'balanced', level = 1) {
     const nodes = ['n1', 'n2', 'n3'].map((id) => describeNode(id));
     this.state = new MapState(firstMap({ clusterName: 'test', nodes, replicas: 3, placement, buckets: [] }));
+    this.raise(level);
+  }
+
+  raise(level: number): MapAnswer {
+    return this.#apply({ change: 'raise-level', level });
+  }
+
+  /** Completes the active migrations, this many times or until none is left. Returns the number of migrated slots. */
+  migrate(rounds = Number.POSITIVE_INFINITY): number {
+    let count = 0;
+    for (let round = 0; round < rounds && this.map.moves !== undefined; round++) {
+      const active = [...findActiveMoves(this.map)];
+      expect(active).not.toHaveLength(0);
+      count += active.length;
+      this.moved(...active.map(([slot, { movement }]) => ({ first: slot, last: slot, movement })));
+    }
+    return count;
   }
 
   get map(): ClusterMap {
@@ -54,6 +73,59 @@ class State {
 function brief(moves: readonly SlotMovement[] = []): string[] {
   return moves.map(({ first, last, from, to, movement }) => `${first}-${last} ${from}>${to} #${movement}`);
 }
+
+describe('migrations that have not begun', () => {
+  /** The active slots of one target group. */
+  const ACTIVE = 128;
+
+  test.each(['balanced', 'ring'] as const)(
+    'are cancelled when a node is removed soon after it joined (%s)',
+    (placement) => {
+      const state = new State(placement, 2);
+      state.add('n4');
+      expect(state.migrate(2)).toBe(2 * ACTIVE);
+      state.remove('n4');
+      // The active slots arrive, and then go back with those that have arrived before.
+      expect(state.migrate()).toBe(ACTIVE + 3 * ACTIVE);
+      expect(state.map.groups.map(({ id }) => id)).toEqual([0, 1, 2, 3]);
+      expect(state.map).not.toHaveProperty('activeSlots');
+    },
+  );
+
+  test('go straight to a node that joins while another one leaves', () => {
+    const state = new State('balanced', 2);
+    state.remove('n3');
+    state.add('n4');
+    expect(state.migrate()).toBeLessThan(16_384 / 3 + 4 * ACTIVE);
+    expect(new Set(state.map.slotOwners)).toEqual(new Set([1, 2, 4]));
+  });
+
+  test('are planned anew when a second node joins', () => {
+    const state = new State('balanced', 2);
+    state.add('n4');
+    state.add('n5');
+    expect(state.migrate()).toBeLessThanOrEqual((2 * 16_384) / 5);
+  });
+
+  test('are cancelled when an operator sends the slots back', () => {
+    const state = new State('balanced', 2);
+    state.plan({ first: 0, last: 999, group: 2 });
+    expect(decodeMap(encodeMap(state.map)).activeSlots).toEqual([[0, 127]]);
+    state.plan({ first: 0, last: 999, group: 1 });
+    expect(brief(state.map.moves)).toEqual(['0-127 1>2 #3', '0-127 2>1 #4']);
+  });
+
+  test('are not known at level 1, so those that were planned there arrive after the level has risen', () => {
+    const state = new State();
+    state.plan({ first: 0, last: 999, group: 2 });
+    expect(state.map).not.toHaveProperty('activeSlots');
+    state.raise(2);
+    state.plan({ first: 2000, last: 2999, group: 2 });
+    state.plan({ first: 0, last: 2999, group: 1 });
+    expect(movingSlotsOf(state.map)).toBe(1000);
+    expect(state.migrate()).toBe(2000);
+  });
+});
 
 describe('movements that are paused', () => {
   test('stay planned, and what was planned meanwhile has not begun: it can be taken back', () => {

@@ -81,7 +81,7 @@ function wantedOwners(
   owners: Uint16Array,
   amounts: Float64Array,
 ): { readonly wanted: Uint16Array; readonly hotSlots: readonly number[] } {
-  if (by === 'slots') return { wanted: placedFor(map, map.nodes).slotOwners, hotSlots: [] };
+  if (by === 'slots') return { wanted: placedFor(map, map.nodes, owners).slotOwners, hotSlots: [] };
   const weights = new Map(map.nodes.filter(storesData).map(({ id, weight }) => [id, weight]));
   const groups = map.groups.flatMap(({ id, members }) => {
     const weight = weights.get(members[0] ?? '');
