@@ -218,6 +218,8 @@ export interface PrimaryLog {
    * all others, where there are fewer. A member that does not lead knows only a part.
    */
   storedIndex(replicas: number): number;
+  /** The greatest index that this member knows to be committed as in Raft, so that every elected primary has its entry. */
+  readonly settledIndex: number;
 }
 
 /** One group's log on one node. No call waits; the caller supplies the time. */

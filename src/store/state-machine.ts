@@ -228,6 +228,7 @@ class StateMachine implements GroupStateMachine {
     this.slotMoves = new SlotMoves({
       feed: this.feed,
       arrivals: this.slotArrivals,
+      incoming: this.incomingSlots,
       table: this.slotTable,
       buckets: this.#buckets,
       sessions: this.#sessions,
@@ -624,7 +625,7 @@ class StateMachine implements GroupStateMachine {
     this.#missing.write(writer);
     writer.u8(this.slotArrivals.current === undefined ? 0 : 1);
     this.slotArrivals.write(writer);
-    this.incomingSlots.write(writer);
+    this.incomingSlots.write(writer, this.level);
     if (!this.#sources.isEmpty) this.#sources.write(writer);
     this.#sessions.write(writer);
     this.#sessions.writeForetold(writer);

@@ -54,6 +54,10 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
     return member === this.state.id ? this.#appointment.begin() : this.#appointment.resignTo(member);
   }
 
+  get settledIndex(): number {
+    return this.state.settledIndex;
+  }
+
   override get isLogVoid(): boolean {
     return this.state.isLogVoid;
   }

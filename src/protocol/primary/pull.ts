@@ -51,6 +51,13 @@ export class Pull extends Follower {
 
   protected override followTo(settledIndex: number): void {
     const { state } = this;
+    // After a restart no append may come for a long time. An entry of the primary's own epoch also shows that the logs agree.
+    if (
+      settledIndex > state.verifiedIndex &&
+      !state.isContradicted &&
+      state.log.term(settledIndex) === state.term
+    )
+      state.verifiedIndex = settledIndex;
     state.settle(Math.min(settledIndex, state.verifiedIndex));
     if (state.verifiedIndex > state.commitIndex) state.commitTo(state.verifiedIndex);
   }

@@ -166,10 +166,16 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     return !this.failed && !this.stateMissing;
   }
 
-  /** Whether this replica has applied this entry, and not another one in its place. */
   hasApplied(index: number, term: number): boolean {
-    const ownTerm = Math.max(0, this.groupLog.term(index));
-    return this.appliedIndex >= index && (ownTerm === 0 || ownTerm === term);
+    if (!this.isReady || this.appliedIndex < index) return false;
+    if (!this.mayDiverge) return true;
+    // A deposed primary may have compacted entries that its group has lost. Their term is lower than that of their replacements.
+    const baseIndex = this.groupLog.firstIndex() - 1;
+    return index < baseIndex ? this.termOf(baseIndex) >= term : this.termOf(index) === term;
+  }
+
+  get areMigrationsCommitted(): boolean {
+    return this.isReady && this.#slotWitnesses.isCommitted(this.appliedIndex);
   }
 
   get votersWithData(): (NodeId | undefined)[] {
@@ -239,6 +245,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
 
   override stateGoes(): void {
     this.#slotGiver.endAll();
+    this.#slotWitnesses.stateGoes();
   }
 
   receiveRecords(from: NodeId, kind: MessageKind, body: Buffer): void {
@@ -495,8 +502,10 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   protected override mayApply({ payload }: LogEntry): boolean {
-    const adoption = this.isDecidedByHand ? readAdoption(payload) : undefined;
-    return adoption === undefined || !this.#slotIntake.mustWaitFor(adoption);
+    const adoption = readAdoption(payload);
+    if (adoption === undefined) return true;
+    this.#slotIntake.prepareAdoption(adoption);
+    return !this.isDecidedByHand || !this.#slotIntake.mustWaitFor(adoption);
   }
 
   protected override applyEntry(entry: LogEntry): void {
@@ -577,7 +586,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   protected override beginLeading(lastIndex: number): void {
-    this.#slotWitnesses.note(lastIndex);
+    this.#slotWitnesses.beginLeading(lastIndex);
     this.#gate?.begin(lastIndex);
   }
 

@@ -117,7 +117,7 @@ export class LogGroups implements ReplicationRuntime {
         pace: host.pace,
         rounds: host.rounds,
         order: new MoveOrder(protocol.replication, (replication, group) =>
-          logs.machineOf(replication, group),
+          logs.findReadyReplica(replication, group),
         ),
         map: () => this.#map,
         logOf: (group) => this.logOf(group),

@@ -9,7 +9,7 @@ import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { RecordCopies } from '../../store/record-copies.js';
 import type { ReplicationName } from '../../store/replication/index.js';
-import type { BucketDescription, GroupStateMachine } from '../../store/types.js';
+import type { BucketDescription } from '../../store/types.js';
 import type { Checkpointed, CheckpointParticipant } from '../checkpointer.js';
 import type { Obstacle } from '../obstacle.js';
 import type { MessageReceiver } from '../runtime.js';
@@ -72,13 +72,11 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     return this.runtimes.find((candidate) => candidate.replication === replication);
   }
 
-  /** Returns the state of a group's log on this node, if it is complete. */
-  machineOf(replication: string, group: number): GroupStateMachine | undefined {
+  /** Returns this node's replica of a group's log, if its state is complete. */
+  findReadyReplica(replication: string, group: number): DataReplica | undefined {
     const logs = this.#logsFor(replication);
     const replica = logs?.data(group);
-    return replica?.isMember === true && !replica.failed && !replica.stateMissing
-      ? replica.machine
-      : undefined;
+    return replica?.isMember === true && replica.isReady ? replica : undefined;
   }
 
   /**

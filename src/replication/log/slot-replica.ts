@@ -20,6 +20,10 @@ export interface SlotReplica {
   readonly leadsSlots: boolean;
   /** Can applied entries be lost? */
   readonly mayDiverge: boolean;
+  /** Whether this replica has a state, and no election can undo the freezes and adoptions in it. */
+  readonly areMigrationsCommitted: boolean;
+  /** Returns whether the state is complete and reflects this entry, and not another one in its place. */
+  hasApplied(index: number, term: number): boolean;
   /** All voters with data, which may include this node; undefined for a voter that has lost its disk. */
   readonly votersWithData: readonly (NodeId | undefined)[];
   /** Term of an entry in the log here; 0: unknown. */

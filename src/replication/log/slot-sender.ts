@@ -89,7 +89,8 @@ export class SlotSender {
     this.#question = question;
     this.#lastHeardMs = nowMs;
     this.#fill();
-    this.#reassure();
+    // A member that lacks the freeze may be cut off from its group. Its silence makes the receiver ask another one.
+    if (question.since === 0 || this.#mayEnd) this.#reassure();
   }
 
   /** The number of the receiver's log. */
@@ -101,13 +102,9 @@ export class SlotSender {
   get #mayEnd(): boolean {
     const { movement, since, slots } = this.#question;
     if (movement === undefined) return true;
-    const { machine, appliedIndex } = this.#replica;
     const [wanted] = slots;
-    if (since === 0 || appliedIndex < since || wanted === undefined) return false;
-    const term = this.#replica.termOf(since);
-    return (
-      (term === 0 || term === movement.term) && machine.slotTable.isFrozenOnNode(wanted.slot, wanted.move)
-    );
+    if (since === 0 || wanted === undefined || !this.#replica.hasApplied(since, movement.term)) return false;
+    return this.#replica.machine.slotTable.isFrozenOnNode(wanted.slot, wanted.move);
   }
 
   /** Does the transfer of a moving slot wait for the freeze, or for its turn? */

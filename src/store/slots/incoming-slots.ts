@@ -14,7 +14,15 @@ import type { SlotMove } from './slot-table.js';
 interface IncomingSlot {
   readonly move: number;
   readonly isWhole: boolean;
+  /** The term of the freeze that a whole slot reflects, if the source can still lose that freeze. Otherwise 0. */
+  readonly freezeTerm: number;
 }
+
+/** The states of a slot in a checkpoint. These numbers must not change. */
+const PARTIAL = 0;
+const WHOLE = 1;
+/** The term of the freeze follows. @level 2 */
+const WHOLE_IN_TERM = 2;
 
 export class IncomingSlots implements SlotHolder {
   readonly #holders: SlotHolders;
@@ -37,14 +45,20 @@ export class IncomingSlots implements SlotHolder {
     return incoming?.isWhole === true && incoming.move === move;
   }
 
+  /** Returns whether the slot reflects a freeze of another term, after which the source may have served it again. */
+  isOutdated(slot: number, freezeTerm: number): boolean {
+    const ownTerm = this.#slots.get(slot)?.freezeTerm ?? 0;
+    return ownTerm !== 0 && ownTerm !== freezeTerm;
+  }
+
   /** Records of the slot will be put in place here. No other group needs those that are on this node. */
   begin(moved: SlotMove): void {
     this.#set(moved, false);
   }
 
   /** All records of the slot are in place, as the giving group has frozen them. */
-  complete(moved: SlotMove): void {
-    if (this.#slots.get(moved.slot)?.move === moved.move) this.#set(moved, true);
+  complete(moved: SlotMove, freezeTerm = 0): void {
+    if (this.#slots.get(moved.slot)?.move === moved.move) this.#set(moved, true, freezeTerm);
   }
 
   /** The giving group has frozen the slot on this node, and leaves its records to this one. */
@@ -52,9 +66,9 @@ export class IncomingSlots implements SlotHolder {
     this.#set(moved, true);
   }
 
-  #set({ slot, move }: SlotMove, isWhole: boolean): void {
+  #set({ slot, move }: SlotMove, isWhole: boolean, freezeTerm = 0): void {
     this.#holders.keep(slot, move, this, isWhole);
-    this.#slots.set(slot, { move, isWhole });
+    this.#slots.set(slot, { move, isWhole, freezeTerm });
   }
 
   overtaken(slot: number): void {
@@ -67,12 +81,16 @@ export class IncomingSlots implements SlotHolder {
     this.#slots.clear();
   }
 
-  write(writer: ByteWriter): void {
+  write(writer: ByteWriter, level: number): void {
     writer.varint(this.#slots.size);
-    for (const [slot, { move, isWhole }] of [...this.#slots].sort((left, right) => left[0] - right[0])) {
+    const sorted = [...this.#slots].sort((left, right) => left[0] - right[0]);
+    for (const [slot, { move, isWhole, freezeTerm }] of sorted) {
       writer.u16(slot);
       writer.varint(move);
-      writer.u8(isWhole ? 1 : 0);
+      if (freezeTerm !== 0 && level >= 2) {
+        writer.u8(WHOLE_IN_TERM);
+        writer.varint(freezeTerm);
+      } else writer.u8(isWhole ? WHOLE : PARTIAL);
     }
   }
 
@@ -81,8 +99,9 @@ export class IncomingSlots implements SlotHolder {
     if (isOwn) this.release();
     for (let left = reader.varint(); left > 0; left--) {
       const moved = { slot: reader.u16(), move: reader.varint() };
-      const isWhole = reader.u8() === 1;
-      if (isOwn) this.#set(moved, isWhole);
+      const state = reader.u8();
+      const freezeTerm = state === WHOLE_IN_TERM ? reader.varint() : 0;
+      if (isOwn) this.#set(moved, state !== PARTIAL, freezeTerm);
     }
   }
 }

@@ -115,8 +115,14 @@ export interface Freeze {
 
 export const FREEZE: Codec<Freeze> = record({ from: varint, index: varint, term: varint });
 
-/** The slots that an entry adopts after replicas have fetched them, and where they come from. Undefined: it is another entry. */
-export function readAdoption(payload: Buffer): { slots: readonly SlotMove[]; freeze: Freeze } | undefined {
+/** The slots that an entry adopts after replicas have fetched them, and where they come from. */
+export interface Adoption {
+  readonly slots: readonly SlotMove[];
+  readonly freeze: Freeze;
+}
+
+/** Returns undefined for other entries. */
+export function readAdoption(payload: Buffer): Adoption | undefined {
   if (payload[0] !== MARK || payload[1] !== SLOT_ENTRY.adoptFetched) return undefined;
   const { slots, reader } = readSlotEntry(payload);
   return { slots, freeze: FREEZE.read(reader) };

@@ -11,7 +11,9 @@
  * - the content of a frozen slot does not change until the receiving group has it;
  * - versions and time of the receiving group continue above the versions and time of the giving group, so that no version is used
  *   twice and no expired key comes back;
- * - if the engines hold a slot by a later movement, the entry changes only what the group remembers, and no records.
+ * - if the engines hold a slot by a later movement, the entry changes only what the group remembers, and no records;
+ * - an adoption keeps only the records of complete incoming slots. A slot that the source's replica on this node has frozen may
+ *   hold other records: that replica may have applied a freeze that its group has lost, or be in the middle of a snapshot.
  */
 
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
@@ -22,6 +24,7 @@ import type { RemovedVersions } from '../removed-versions.js';
 import type { ScriptSources } from '../scripts/sources.js';
 import type { SessionTable } from '../sessions.js';
 import type { MovedRecord } from '../types.js';
+import type { IncomingSlots } from './incoming-slots.js';
 import type { MissingSlots } from './missing-slots.js';
 import { readStagedParts, type SlotArrivals } from './slot-arrivals.js';
 import { beginSlotEntry, FREEZE, type Freeze, readSlotEntry, SLOT_ENTRY } from './slot-entries.js';
@@ -42,7 +45,8 @@ export interface SlotMovesHost {
   readonly sessions: SessionTable;
   readonly sources: ScriptSources;
   readonly removed: RemovedVersions;
-  readonly missing: Pick<MissingSlots, 'delete'>;
+  readonly missing: Pick<MissingSlots, 'delete' | 'markUndamaged'>;
+  readonly incoming: Pick<IncomingSlots, 'hasFrozen'>;
   readonly arrivals: SlotArrivals;
   /** Called for adopted slots whose records are not here. */
   declareMissing(slots: Iterable<number>): void;
@@ -110,12 +114,12 @@ export class SlotMoves {
 
   /** Adopts slots whose records most replicas have. This one fetches what it lacks from another replica of its own group. */
   #adoptFetched(slots: readonly SlotMove[], reader: ByteReader): void {
-    const { table, buckets, arrivals, missing } = this.#host;
+    const { table, buckets, arrivals, missing, incoming } = this.#host;
     const adopted = slots.filter((candidate) => table.mayAdopt(candidate));
     if (adopted.length === 0) return;
     const { from: giver } = FREEZE.read(reader);
     this.#host.sources.adopt(reader, this.#host.nextVersion());
-    const here = new Set(adopted.filter(({ slot, move }) => table.isFrozenOnNode(slot, move)));
+    const here = new Set(adopted.filter(({ slot, move }) => incoming.hasFrozen(slot, move)));
     this.#takeOver(adopted, reader, giver);
     arrivals.forget(adopted);
     table.adopt(adopted);
@@ -127,7 +131,9 @@ export class SlotMoves {
     reader.end();
     for (const { slot } of here) missing.delete(slot);
     buckets.join([...here].map(({ slot }) => slot).filter((slot) => table.isHeld(slot)));
-    this.#host.declareMissing(adopted.filter((moved) => !here.has(moved)).map(({ slot }) => slot));
+    const absent = adopted.filter((moved) => !here.has(moved)).map(({ slot }) => slot);
+    this.#host.declareMissing(absent);
+    missing.markUndamaged(absent);
   }
 
   /** Adopts a slot whose records are staged. */

@@ -11,7 +11,7 @@
  * - a lost slot comes again from the group that had it last, and from no earlier one.
  */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { type ClusterMap, shardCountsOf } from '../../../cluster/map.js';
+import { type ClusterMap, isDecidedByHand, shardCountsOf } from '../../../cluster/map.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import { type ShardMove, shardMovesOf } from '../../../placement/modulo.js';
 import type { NodeId } from '../../../protocol/log-core.js';
@@ -41,6 +41,12 @@ function movementOf(
 ): number | undefined {
   const moves = shardMovesOf(slot, shardCountsOf(map));
   return moves.find((move) => map.groups[move[end]]?.id === group)?.movement;
+}
+
+/** Returns whether the group's next primary may lack a freeze that the present one has announced, and serve the slots again. */
+export function mayLoseFreeze(map: ClusterMap | undefined, group: number): boolean {
+  const source = map?.groups.find(({ id }) => id === group);
+  return source !== undefined && isDecidedByHand(source);
 }
 
 export class GivenSlots {

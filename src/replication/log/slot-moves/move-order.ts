@@ -3,28 +3,31 @@
  * Raft log, then in the logs of the other replications, in the order of the map. So the same few slots are moving in all logs, and
  * when the last log has adopted a slot, the slot has arrived.
  *
- * Invariant: when one log has given a slot, all later logs give it without any further condition, because requests for the slot
- * wait until the last log has it.
+ * Invariants:
+ * - when one log has given a slot, all later logs give it without any further condition, because requests for the slot wait until
+ *   the last log has it;
+ * - a slot has arrived only when no log can lose its adoption, because the source deletes its copy then.
  */
 import { loggedReplications } from '../../../cluster/logs.js';
 import type { ClusterMap } from '../../../cluster/map.js';
 import type { ReplicationName } from '../../../store/replication/index.js';
+import { primary } from '../../../store/replication/primary.js';
 import type { SlotMove } from '../../../store/slots/slot-table.js';
-import type { GroupStateMachine } from '../../../store/types.js';
+import type { SlotReplica } from '../slot-replica.js';
 
-type SlotMachine = Pick<GroupStateMachine, 'slotTable'>;
+/** Returns this node's replica of a group in the log of a replication, if that replica has a state. */
+type FindReplica = (
+  replication: string,
+  group: number,
+) => Pick<SlotReplica, 'machine' | 'areMigrationsCommitted'> | undefined;
 
 export class MoveOrder {
   readonly #replication: ReplicationName;
-  readonly #machineOf: (replication: string, group: number) => SlotMachine | undefined;
+  readonly #findReplica: FindReplica;
 
-  /** `machineOf`: the state of a group in another replication's log, if this node has it. */
-  constructor(
-    replication: ReplicationName,
-    machineOf: (replication: string, group: number) => SlotMachine | undefined,
-  ) {
+  constructor(replication: ReplicationName, findReplica: FindReplica) {
     this.#replication = replication;
-    this.#machineOf = machineOf;
+    this.#findReplica = findReplica;
   }
 
   isFirst(map: ClusterMap): boolean {
@@ -40,7 +43,16 @@ export class MoveOrder {
     const replications = loggedReplications(map);
     const before = replications[replications.indexOf(this.#replication) - 1];
     if (before === undefined) return coming;
-    const table = this.#machineOf(before, group)?.slotTable;
+    const table = this.#findReplica(before, group)?.machine.slotTable;
     return table === undefined ? [] : coming.filter(({ slot, move }) => table.moveOf(slot) >= move);
+  }
+
+  /** Selects the slots whose adoption all earlier logs are certain to keep. A primary applies entries that its group can still lose. */
+  committedEarlier(map: ClusterMap, group: number, slots: readonly SlotMove[]): readonly SlotMove[] {
+    const replications = loggedReplications(map);
+    if (!replications.slice(0, replications.indexOf(this.#replication)).includes(primary.name)) return slots;
+    const replica = this.#findReplica(primary.name, group);
+    if (replica?.areMigrationsCommitted !== true) return [];
+    return slots.filter(({ slot, move }) => replica.machine.slotTable.moveOf(slot) >= move);
   }
 }

@@ -10,7 +10,8 @@
  * member that has them may be lost before that. So there a member gets the slots first, and its log waits (`mustWaitFor`).
  *
  * Invariants:
- * - a freeze counts only if the leader of the giving group has confirmed it: in some protocols an applied entry can be lost;
+ * - a freeze counts only if the leader of the giving group has confirmed its index and term: in some protocols an applied entry can
+ *   be lost. Where operators name the leader a confirmed one can be lost too, so a freeze of another term restarts the transfer;
  * - a report says what a checkpoint has made durable. So after a restart of all members most of them still have the slots that
  *   the group adopts.
  */
@@ -19,12 +20,13 @@ import { decode, encode } from '../../../base/codec.js';
 import type { ClusterMap } from '../../../cluster/map.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
-import type { Freeze } from '../../../store/slots/slot-entries.js';
+import type { Adoption, Freeze } from '../../../store/slots/slot-entries.js';
 import type { SlotMove } from '../../../store/slots/slot-table.js';
 import type { GroupStateMachine } from '../../../store/types.js';
 import { SlotReceiver, type SlotTarget } from '../slot-receiver.js';
 import type { SlotReplica } from '../slot-replica.js';
 import { decodeSlotChunk, SLOT_PROGRESS, SLOT_QUESTION, type SlotChunk } from '../slot-transfer-codec.js';
+import { mayLoseFreeze } from './given-slots.js';
 import { PROGRESS, SLOT_REPORT, type SlotOrder } from './slot-intake-codec.js';
 
 /** Pause before another member is asked for a slot. */
@@ -45,7 +47,7 @@ const NO_CHANGE = { version: 0, timeMs: 0 };
 export interface GiverHere {
   readonly machine: Pick<GroupStateMachine, 'slotTable' | 'missingSlots'>;
   readonly isReady: boolean;
-  /** Has the replica applied this entry, with this term? */
+  /** Returns whether the state is complete and reflects this entry, and not another one in its place. */
   hasApplied(index: number, term: number): boolean;
 }
 
@@ -127,7 +129,35 @@ export class SlotIntake implements SlotTarget {
       this.#coming.set(slot, { slot, move, freeze, ...begun });
     } else if (freeze.index > 0) {
       if (present.freeze.index === 0) present.nextQuestionMs = 0;
+      else if (present.freeze.term !== freeze.term && this.#mayLose(freeze)) this.#endTransfer(present);
       present.freeze = freeze;
+    }
+    if (freeze.index > 0) this.#discardOutdated({ slot, move }, freeze);
+  }
+
+  #mayLose({ from }: Freeze): boolean {
+    return mayLoseFreeze(this.#replica.host.slots.map(), from);
+  }
+
+  #discardOutdated(moved: SlotMove, { term }: Freeze): void {
+    const { incomingSlots } = this.#replica.machine;
+    if (incomingSlots.isOutdated(moved.slot, term)) incomingSlots.begin(moved);
+  }
+
+  /** Imports a slot from the source's replica on this node, if that replica has applied exactly this freeze. */
+  #importLocally(moved: SlotMove, { from, index, term }: Freeze): void {
+    const source = this.#replica.host.slots.replicaHere(from);
+    if (index === 0 || source?.hasApplied(index, term) !== true) return;
+    if (source.machine.slotTable.hasFrozen(moved.slot, moved.move))
+      this.#replica.machine.incomingSlots.takeOver(moved);
+  }
+
+  /** Called before an adoption is applied. Afterwards the whole incoming slots are those that reflect its freeze. */
+  prepareAdoption({ slots, freeze }: Adoption): void {
+    for (const moved of slots) {
+      if (!this.#replica.machine.slotTable.mayAdopt(moved)) continue;
+      this.#discardOutdated(moved, freeze);
+      this.#importLocally(moved, freeze);
     }
   }
 
@@ -135,10 +165,10 @@ export class SlotIntake implements SlotTarget {
    * Must this replica get slots before it applies the entry that adopts them? The giving group keeps them until every member here
    * has them. When no member of that group can be reached, the slots have to come from this group after all.
    */
-  mustWaitFor({ slots, freeze }: { readonly slots: readonly SlotMove[]; readonly freeze: Freeze }): boolean {
-    const { slotTable } = this.#replica.machine;
+  mustWaitFor({ slots, freeze }: Adoption): boolean {
+    const { slotTable, incomingSlots } = this.#replica.machine;
     const lacking = slots.filter(
-      (moved) => slotTable.mayAdopt(moved) && !slotTable.isFrozenOnNode(moved.slot, moved.move),
+      (moved) => slotTable.mayAdopt(moved) && !incomingSlots.hasFrozen(moved.slot, moved.move),
     );
     const nowMs = this.#nowMs;
     const heardAtMs = this.#awaited?.heardAtMs ?? nowMs;
@@ -186,7 +216,6 @@ export class SlotIntake implements SlotTarget {
   }
 
   #goOn(coming: ComingSlot, nowMs: number): void {
-    const { index, term } = coming.freeze;
     const giver = this.#giverOf(coming);
     // What this replica still lacks of an adopted slot comes from its own group.
     const isAdopted = this.#replica.machine.slotTable.moveOf(coming.slot) >= coming.move;
@@ -194,9 +223,7 @@ export class SlotIntake implements SlotTarget {
     if (isOver || giver !== undefined) this.#endTransfer(coming);
     if (isOver) return;
     if (giver !== undefined) {
-      const isFrozen = index > 0 && giver.isReady && giver.hasApplied(index, term);
-      if (isFrozen && giver.machine.slotTable.hasFrozen(coming.slot, coming.move))
-        this.#replica.machine.incomingSlots.takeOver(coming);
+      this.#importLocally(coming, coming.freeze);
       return;
     }
     const { transfer } = coming;
@@ -254,6 +281,8 @@ export class SlotIntake implements SlotTarget {
 
   #note(coming: ComingSlot): void {
     const progress = this.#progressOf(coming);
+    // A slot that was dropped needs another checkpoint once it is complete again.
+    if (coming.progress === PROGRESS.all) coming.progress = progress;
     if (progress > coming.progress) this.#reached.set(coming, progress);
   }
 
@@ -274,13 +303,16 @@ export class SlotIntake implements SlotTarget {
   }
 
   #report(): void {
-    const { group, host } = this.#replica;
+    const { group, host, machine, isReady, areMigrationsCommitted } = this.#replica;
     if (this.#leader === undefined || this.#coming.size === 0) return;
+    // The records of an adoption that the group has lost are dropped together with the state.
+    const mayBeDropped = (moved: SlotMove): boolean =>
+      !isReady || (!areMigrationsCommitted && !machine.slotTable.mayAdopt(moved));
     const report = [...this.#coming.values()].map((coming) => ({
       slot: coming.slot,
       move: coming.move,
       // Another group of this node may have taken the slot over since the checkpoint.
-      progress: Math.min(coming.progress, this.#progressOf(coming)),
+      progress: mayBeDropped(coming) ? PROGRESS.little : Math.min(coming.progress, this.#progressOf(coming)),
     }));
     host.slots.toNode(this.#leader, group, MESSAGE.slotsHeld, encode(SLOT_REPORT, report));
   }
@@ -320,7 +352,9 @@ export class SlotIntake implements SlotTarget {
 
   placed(slot: number): void {
     const coming = this.#coming.get(slot);
-    if (coming !== undefined) this.#replica.machine.incomingSlots.complete(coming);
+    if (coming === undefined) return;
+    const { freeze } = coming;
+    this.#replica.machine.incomingSlots.complete(coming, this.#mayLose(freeze) ? freeze.term : 0);
   }
 
   slotLeft(): void {}

@@ -26,6 +26,7 @@
 import { ByteReader, ByteWriter, DecodeError } from '../../../base/bytes.js';
 import { decode, encode } from '../../../base/codec.js';
 import { LIMITS } from '../../../base/limits.js';
+import { findActiveMoves } from '../../../cluster/active-slots.js';
 import { loggedReplications } from '../../../cluster/logs.js';
 import type { ClusterMap, SlotMovement } from '../../../cluster/map.js';
 import type { ArrivedSlots } from '../../../cluster/map-change.js';
@@ -43,7 +44,7 @@ import {
 import type { SlotMove } from '../../../store/slots/slot-table.js';
 import type { GroupStateMachine } from '../../../store/types.js';
 import type { SlotReplica } from '../slot-replica.js';
-import { type ComingSlot, GivenSlots } from './given-slots.js';
+import { type ComingSlot, GivenSlots, mayLoseFreeze } from './given-slots.js';
 import type { MoveOrder } from './move-order.js';
 import type { MovePace } from './move-pace.js';
 import type { MoveRounds } from './move-rounds.js';
@@ -113,6 +114,10 @@ export class SlotMover {
   /** The slots that members are getting now. */
   #order: SlotOrder | undefined;
   #offer: Offer | undefined;
+  /** When the source is asked to confirm the freeze of the offer. */
+  #nextConfirmMs = 0;
+  /** The slots of the last adoption that this leader has proposed. */
+  #proposed: readonly SlotMove[] = [];
   /** Adopted slots that another group keeps until all members here have them. */
   #unconfirmed: readonly SlotMove[] = [];
   /** What members have reported of each slot. */
@@ -176,6 +181,7 @@ export class SlotMover {
   rest(): void {
     this.#order = undefined;
     this.#offer = undefined;
+    this.#proposed = [];
     this.#unconfirmed = [];
     this.#reports.clear();
   }
@@ -222,14 +228,9 @@ export class SlotMover {
   #follow(map: ClusterMap, nowMs: number): void {
     const hadSome = this.#coming.length > 0;
     this.#map = map;
-    const coming: ComingSlot[] = [];
-    for (const { first, last, from, to, movement } of map.moves ?? []) {
-      if (to !== this.#group) continue;
-      // The other movements start at a group that does not have the slot yet.
-      for (let slot = first; slot <= last; slot++)
-        if (map.slotOwners[slot] === from) coming.push({ slot, move: movement, from });
-    }
-    this.#coming = coming;
+    const moves = map.moves?.filter(({ to }) => to === this.#group) ?? [];
+    const active = moves.length === 0 ? [] : [...findActiveMoves({ ...map, moves })];
+    this.#coming = active.map(([slot, { movement, from }]) => ({ slot, move: movement, from }));
     this.#busyUntilMs = 0;
     this.#nextStepMs = nowMs;
     if (hadSome && this.#host.order.isFirst(map)) this.#pauseUntilMs = nowMs + PAUSE_MS;
@@ -249,14 +250,18 @@ export class SlotMover {
     );
     const arrived = this.#coming.filter((slot) => this.#hasArrived(slot));
     if (arrived.length > 0) {
-      if (order.isLast(map) && this.#witnesses.isSettled)
-        this.#host.report(rangesOf(arrived), loggedReplications(map));
+      if (order.isLast(map) && this.#witnesses.isSettled) this.#reportArrived(map, arrived);
       return;
     }
     if (this.#offer?.slots.some((slot) => !slotTable.mayAdopt(slot)) === true) this.#offer = undefined;
     // Requests are waiting for slots that the previous log has adopted. Members can fetch the others meanwhile.
     const inTurn = order.inTurn(map, this.#group, this.#coming);
     this.#command(this.#mayBegin(map, nowMs) ? [...new Set([...inTurn, ...this.#coming])] : []);
+  }
+
+  #reportArrived(map: ClusterMap, arrived: readonly SlotMove[]): void {
+    const committed = this.#host.order.committedEarlier(map, this.#group, arrived);
+    if (committed.length > 0) this.#host.report(rangesOf(committed), loggedReplications(map));
   }
 
   /** Can slots start to move? */
@@ -277,7 +282,8 @@ export class SlotMover {
         .filter((coming) => coming.from === from && !offered.has(coming.slot))
         .slice(0, LIMITS.maxMovingSlots)
         .map(({ slot, move }) => ({ slot, move, isFrozen: false })),
-      ...this.#unconfirmed.map(({ slot, move }) => ({ slot, move, isFrozen: true })),
+      // Their freeze is in the entry that has adopted them, and is not that of the offer.
+      ...this.#unconfirmed.map(({ slot, move }) => ({ slot, move, isFrozen: false })),
     ];
     this.#order = { freeze: offer?.freeze ?? { from, index: 0, term: 0 }, slots };
     const body = encode(SLOT_ORDER, this.#order);
@@ -290,11 +296,7 @@ export class SlotMover {
     if (order === undefined || nowMs < this.#busyUntilMs) return;
     const offer = this.#offer;
     if (offer !== undefined) {
-      if (!offer.slots.every((slot) => this.#isHeld(slot, PROGRESS.all))) return;
-      if (!this.#propose(offer.entry)) return;
-      this.#offer = undefined;
-      this.#busyUntilMs = nowMs + REPEAT_MS;
-      this.#nextStepMs = this.#busyUntilMs;
+      this.#adopt(map, offer, nowMs);
       return;
     }
     const isPausing = nowMs < this.#pauseUntilMs || this.#coming.some((slot) => this.#hasArrived(slot));
@@ -307,10 +309,31 @@ export class SlotMover {
     if (ready.length < inTurn.length && nowMs - this.#readySinceMs < WAIT_MS) return;
     this.#readySinceMs = undefined;
     this.#busyUntilMs = nowMs + REPEAT_MS;
+    this.#requestFreeze(order.freeze.from, ready);
+  }
+
+  #requestFreeze(source: number, slots: readonly SlotMove[]): void {
     const writer = new ByteWriter(256);
     writer.varint(this.#group);
-    writeSlotMoves(writer, ready);
-    this.#host.toLeader(order.freeze.from, MESSAGE.slotsWanted, writer.take());
+    writeSlotMoves(writer, slots);
+    this.#host.toLeader(source, MESSAGE.slotsWanted, writer.take());
+  }
+
+  /** Proposes the adoption once enough members have the offered slots. */
+  #adopt(map: ClusterMap, { entry, slots, freeze }: Offer, nowMs: number): void {
+    const isReady = (moved: SlotMove): boolean =>
+      this.#isHeld(moved, PROGRESS.all) && !this.#machine.incomingSlots.isOutdated(moved.slot, freeze.term);
+    if (slots.every(isReady)) {
+      if (!this.#propose(entry)) return;
+      this.#offer = undefined;
+      this.#proposed = mayLoseFreeze(map, freeze.from) ? slots : [];
+      this.#busyUntilMs = nowMs + REPEAT_MS;
+      this.#nextStepMs = this.#busyUntilMs;
+    } else if (nowMs >= this.#nextConfirmMs && mayLoseFreeze(map, freeze.from)) {
+      // A primary that lacks the freeze would never complete the transfers.
+      this.#nextConfirmMs = nowMs + OFFER_MS;
+      this.#requestFreeze(freeze.from, slots);
+    }
   }
 
   #isHeld(moved: SlotMove, least: number): boolean {
@@ -333,6 +356,8 @@ export class SlotMover {
     const adoption = readAdoption(entry);
     if (adoption === undefined) throw new DecodeError('slots are given by an entry that adopts them');
     const { slotTable } = this.#machine;
+    // A later freeze would make the members drop the records that the proposed adoption needs.
+    if (this.#proposed.some((moved) => slotTable.moveOf(moved.slot) < moved.move)) return;
     const wanted = new Map(this.#coming.map((coming) => [coming.slot, coming]));
     const slots = adoption.slots.flatMap((moved) => {
       const coming = wanted.get(moved.slot);
@@ -341,6 +366,7 @@ export class SlotMover {
     if (slots.length === 0) return;
     const ownEntry = this.#machine.slotMoves.withoutKnownScripts(entry);
     this.#offer = { entry: ownEntry, slots, freeze: adoption.freeze };
+    this.#nextConfirmMs = nowMs + OFFER_MS;
     this.#busyUntilMs = 0;
     this.#nextStepMs = nowMs;
     if (this.#map !== undefined) this.#step(this.#map, nowMs);

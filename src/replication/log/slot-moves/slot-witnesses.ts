@@ -19,6 +19,8 @@ export class SlotWitnesses {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** The last entry about moving slots, or the end of the log that this leader took over. */
   #index = 0;
+  /** The state reflects no entry about slots after this one. Undefined: it came from a checkpoint or a snapshot. */
+  #appliedIndex: number | undefined;
   /** Since when no replica has this entry. */
   #sinceMs = 0;
   /** No replica had the entry in time, and none has caught up since then. */
@@ -30,10 +32,36 @@ export class SlotWitnesses {
     this.#clock = clock;
   }
 
-  /** Called for each entry about slots, and for the end of the log that a new leader takes over. */
+  /** Called when this member starts to lead. Its log ends at `lastIndex`, with the first entry of its own term. */
+  beginLeading(lastIndex: number): void {
+    this.#await(lastIndex);
+  }
+
+  /**
+   * Called for each applied entry about slots. An entry of an earlier term can be lost even when a majority has it (figure 8 of
+   * the Raft paper), so a new leader keeps waiting for its own first entry.
+   */
   note(index: number): void {
+    this.#appliedIndex = index;
+    this.#await(Math.max(index, this.#index));
+  }
+
+  #await(index: number): void {
     if (this.isSettled) this.#sinceMs = this.#clock.monotonicMs();
     this.#index = index;
+  }
+
+  /** Called before the state is dropped or replaced. */
+  stateGoes(): void {
+    this.#appliedIndex = undefined;
+  }
+
+  /** Returns whether no election can undo what the state as of `appliedIndex` says about slots. Followers can tell too. */
+  isCommitted(appliedIndex: number): boolean {
+    const { primary } = this.#core;
+    if (primary === undefined || this.isDecidedByHand) return true;
+    this.#appliedIndex ??= appliedIndex;
+    return primary.settledIndex >= this.#appliedIndex;
   }
 
   /** Has this entry been applied here? */
