@@ -30,6 +30,9 @@ function isRepaired({ id, server, undoFlip, wiped }: ClusterNode): boolean {
 /** Mean time for which a node stays isolated after a pause. */
 const ISOLATION_AFTER_PAUSE_MS = 200;
 
+/** A primary that is isolated during a migration returns after this many election time-outs, so that the others can complete it. */
+const MIGRATION_ISOLATION_TIMEOUTS = [4, 10] as const;
+
 export interface NemesisCounters {
   crashes: number;
   massCrashes: number;
@@ -73,12 +76,15 @@ export class Nemesis {
   readonly #cluster: SimulatedCluster;
   readonly #swarm: Swarm;
   readonly #random: SeededRandom;
+  readonly #migrations: SeededRandom;
+  #isolatedUntilMs = 0;
   #stopped = false;
 
   constructor(cluster: SimulatedCluster, swarm: Swarm, random: SeededRandom) {
     this.#cluster = cluster;
     this.#swarm = swarm;
     this.#random = random;
+    this.#migrations = random.fork('migrations');
   }
 
   start(): void {
@@ -100,6 +106,32 @@ export class Nemesis {
   /** Begins no further faults. Present ones last until the cluster is healed. */
   stop(): void {
     this.#stopped = true;
+  }
+
+  /**
+   * Called when a primary has frozen or adopted slots. It has the entry alone for less than a round trip, which
+   * faults at random times hardly ever hit.
+   */
+  primaryMigrates(id: string): void {
+    const { nodes, fabric, nowMs } = this.#cluster;
+    const { migrationIsolationRate, electionTimeoutMs } = this.#swarm;
+    const random = this.#migrations;
+    const victim = nodes.find((node) => node.id === id);
+    if (this.#stopped || victim === undefined || nowMs < this.#isolatedUntilMs) return;
+    if (!random.chance(migrationIsolationRate)) return;
+    this.counters.partitions++;
+    this.#isolate(victim);
+    const isolatedMs = electionTimeoutMs * random.between(...MIGRATION_ISOLATION_TIMEOUTS);
+    this.#isolatedUntilMs = nowMs + isolatedMs;
+    this.#cluster.later(isolatedMs, () => fabric.healAll());
+  }
+
+  #isolate(victim: ClusterNode): void {
+    const { nodes, fabric } = this.#cluster;
+    for (const { index } of nodes) {
+      fabric.block(victim.index, index);
+      fabric.block(index, victim.index);
+    }
   }
 
   #every(name: string, meanMs: number, act: (random: SeededRandom) => void): void {
@@ -303,7 +335,7 @@ export class Nemesis {
 
   /** Pauses a node. It may also be isolated until some time after the pause, so that it does not immediately learn what it has missed. */
   #pause(random: SeededRandom): void {
-    const { nodes, fabric, nowMs } = this.#cluster;
+    const { fabric, nowMs } = this.#cluster;
     const victim = this.#victim(random);
     const { process } = victim.machine;
     if (process === undefined) return;
@@ -317,10 +349,7 @@ export class Nemesis {
     }
     if (!random.chance(this.#swarm.isolatedPauseRate)) return;
     this.counters.partitions++;
-    for (const { index } of nodes) {
-      fabric.block(victim.index, index);
-      fabric.block(index, victim.index);
-    }
+    this.#isolate(victim);
     this.#cluster.later(pauseMs + random.exponential(ISOLATION_AFTER_PAUSE_MS), () => fabric.healAll());
   }
 

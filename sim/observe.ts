@@ -3,13 +3,16 @@
  * checkers and then do what they always did.
  */
 
+import type { LogEntry } from '../src/protocol/log-core.js';
 import { MenciusCore } from '../src/protocol/mencius/core.js';
 import { PrimaryCore } from '../src/protocol/primary/core.js';
 import type { QuorumWrite, WriteOutcome } from '../src/protocol/quorum/types.js';
 import { RaftCore } from '../src/protocol/raft/core.js';
 import { ClusterTime } from '../src/protocol/time/cluster-time.js';
+import { DataReplica } from '../src/replication/log/data-replica.js';
 import { Replica } from '../src/replication/log/replica.js';
 import { QuorumReplica } from '../src/replication/quorum/quorum-replica.js';
+import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../src/store/slots/slot-entries.js';
 import type { Checkers } from './checkers/checkers.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
 
@@ -90,6 +93,29 @@ export function observeReplicas(
       return next([watched]);
     }),
   ]);
+}
+
+const MIGRATION_STEPS: readonly number[] = [SLOT_ENTRY.freeze, SLOT_ENTRY.adoptFetched];
+
+/** Reports adopted slots to the checkers, and calls `onPrimaryStep` when a primary has frozen or adopted slots. */
+export function observeMigrations(checkers: Checkers, onPrimaryStep: (node: string) => void): () => void {
+  return patchHidden(DataReplica.prototype, 'applyEntry', (replica, args, next) => {
+    const { index, term, payload } = args[0] as LogEntry;
+    if (!(replica instanceof DataReplica) || !isSlotEntry(payload)) return next(args);
+    const { kind, slots } = readSlotEntry(payload);
+    const { slotTable, missingSlots, contents } = replica.machine;
+    const adopted =
+      kind === SLOT_ENTRY.adoptFetched ? slots.filter((moved) => slotTable.mayAdopt(moved)) : [];
+    next(args);
+    for (const { slot } of adopted) {
+      if (!slotTable.isHeld(slot) || missingSlots.has(slot)) continue;
+      const adoption = `slot ${slot} at index ${index} in term ${term} of log ${replica.logNumber}`;
+      checkers.adoptions.adopted(nodeOf(replica), adoption, contents.fingerprintOf(slot));
+    }
+    if (replica.leading && replica.mayDiverge && MIGRATION_STEPS.includes(kind))
+      onPrimaryStep(nodeOf(replica));
+    return undefined;
+  });
 }
 
 /** A write that tells which version it got, also where the client is told something else. */

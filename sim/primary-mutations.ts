@@ -1,10 +1,12 @@
 /** Planted bugs in buckets with a primary (see `mutations.ts`). Each breaks a promise to clients that wait for one replica. */
+import type { LogEntry } from '../src/protocol/log-core.js';
 import { PrimaryCore } from '../src/protocol/primary/core.js';
 import { PrimaryState } from '../src/protocol/primary/state.js';
 import { AnswerGate } from '../src/replication/log/answer-gate.js';
 import { DataReplica } from '../src/replication/log/data-replica.js';
+import { readAdoption } from '../src/store/slots/slot-entries.js';
 import type { Mutation } from './mutation.js';
-import { patchMethod } from './patch.js';
+import { patchHidden, patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
 
 /** Primaries are isolated and crash while clients wait for only one replica. */
@@ -29,6 +31,21 @@ const PRIMARIES: Focus = {
   electionTimeoutMs: 150,
   heartbeatIntervalMs: 30,
   thinkMeanMs: 2,
+};
+
+/** Slots migrate all the time, and primaries are isolated when they alone have a step of a migration. */
+const MIGRATING_PRIMARIES: Focus = {
+  ...PRIMARIES,
+  counterClients: 8,
+  recentReadClients: 0,
+  moveSlotsEveryMs: 100,
+  migrationIsolationRate: 0.8,
+  thinkMeanMs: 10,
+  writeOnceClients: 0,
+  exchangeEveryMs: 0,
+  wipeWithinMs: 0,
+  partitionEveryMs: 0,
+  crashEveryMs: 0,
 };
 
 export const PRIMARY_MUTATIONS: readonly Mutation[] = [
@@ -101,6 +118,22 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
             return this.status().commitIndex;
           },
       ),
+  },
+  {
+    name: 'adoption-trusts-lost-freeze',
+    sentence:
+      'A group adopts the records that a deposed primary on the same node has frozen in its own log only.',
+    focus: MIGRATING_PRIMARIES,
+    firstSeed: 3,
+    steps: 16_000,
+    apply: () =>
+      patchHidden(DataReplica.prototype, 'mayApply', (replica, args, next) => {
+        const { slotTable, incomingSlots } = (replica as DataReplica).machine;
+        for (const moved of readAdoption((args[0] as LogEntry).payload)?.slots ?? [])
+          if (slotTable.mayAdopt(moved) && slotTable.isFrozenOnNode(moved.slot, moved.move))
+            incomingSlots.takeOver(moved);
+        return next(args);
+      }),
   },
   {
     name: 'replica-is-always-recent',

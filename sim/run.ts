@@ -32,7 +32,7 @@ import { MemberChanges } from './member-changes.js';
 import { Nemesis } from './nemesis.js';
 import { CALM_NETWORK, SimulatedFabric } from './network.js';
 import { EVENTUAL_BUCKET, EVICTING_BUCKET, eventualReplicas, LOOSE_BUCKET, SECOND_BUCKET } from './node.js';
-import { observeReplicas, observeTime, observeWrites } from './observe.js';
+import { observeMigrations, observeReplicas, observeTime, observeWrites } from './observe.js';
 import { undoAll } from './patch.js';
 import { Probes, probeKeys } from './probes.js';
 import { SeededRandom } from './random.js';
@@ -43,6 +43,7 @@ import { SlotMoves } from './slot-moves.js';
 import {
   clockDifferenceMs,
   describeSwarm,
+  drawFocus,
   drawSwarm,
   type Focus,
   focusSwarm,
@@ -157,7 +158,10 @@ class Run {
     this.#options = options;
     this.#patienceMs = options.patienceMs ?? PATIENCE_MS;
     this.#random = new SeededRandom(`quoin/${options.nodes}/${options.seed}`);
-    this.#swarm = focusSwarm(drawSwarm(this.#random.fork('swarm')), options.focus ?? {});
+    const drawn = drawSwarm(this.#random.fork('swarm'));
+    const { focus = {} } = options;
+    const isAimed = Object.keys(focus).length > 0;
+    this.#swarm = focusSwarm(drawn, isAimed ? focus : drawFocus(drawn, this.#random.fork('focus')));
     const swarm = this.#swarm;
     this.#fabric = new SimulatedFabric(this.#scheduler, this.#random.fork('network'), options.nodes);
     this.#cluster = new SimulatedCluster({
@@ -325,6 +329,7 @@ class Run {
       observeTime(() => {
         this.#wentByLaterClock = true;
       }),
+      observeMigrations(this.#checkers, (node) => this.#nemesis.primaryMigrates(node)),
       this.#memberChanges.observe(),
       this.#lostSlots.observe(),
       this.#replicaChanges.observe(),

@@ -140,6 +140,8 @@ export interface Swarm {
   readonly exchangeEveryMs: number;
   /** Slots are moved between Raft groups. Not with clients of eventual buckets, whose replicas do not move. */
   readonly moveSlotsEveryMs: number;
+  /** Probability that a primary is isolated at the moment at which it freezes or adopts slots. */
+  readonly migrationIsolationRate: number;
   /** Engines lose slots of Raft groups. */
   readonly loseSlotsEveryMs: number;
   /** Disk stores are damaged. `withDamagedStores` lists the faults that do not occur at the same time. */
@@ -167,6 +169,12 @@ export type Focus = Partial<Omit<Swarm, 'limits' | 'network' | 'disk' | 'quorum'
   readonly disk?: Partial<DiskFaults>;
   readonly quorum?: Partial<QuorumSwarm>;
 };
+
+/** Returns the focus of a run that was given none: half of the runs that move slots do so under primaries that get isolated. */
+export function drawFocus(swarm: Swarm, random: SeededRandom): Focus {
+  if (swarm.moveSlotsEveryMs === 0 || random.chance(0.5)) return {};
+  return { replication: 'primary', migrationIsolationRate: random.pick([0.3, 0.7]) };
+}
 
 export function focusSwarm(swarm: Swarm, focus: Focus): Swarm {
   // With other faults than the drawn ones, hints alone may not be enough.
@@ -493,6 +501,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     rotEveryMs: random.fork('rot').pick([0, 0, 0, 0, 1000, 4000]),
     exchangeEveryMs: 0,
     moveSlotsEveryMs: 0,
+    migrationIsolationRate: 0,
     loseSlotsEveryMs: 0,
     damageStoresEveryMs: random.fork('damaged stores').pick([0, 0, 0, 0, 0, 0, 0, 0, 300, 1500]),
     lostStoreRate: 0.4,
