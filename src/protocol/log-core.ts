@@ -196,8 +196,6 @@ export interface SharedLog {
   readonly accepts: boolean;
   /** Finds out whether the configuration in `status` is settled, for which the other members must be asked. */
   confirmMembers(nowMs: number): void;
-  /** Does the caller still wait for its state? Then other members should lead, and accept proposals. */
-  setStateMissing(isMissing: boolean): void;
   /**
    * The log may be dropped up to here, if the state reflects it durably. A member that needs dropped entries gets the whole state
    * in place of its own, so enough members must reflect them by then. In other logs a member that has an entry has all earlier
@@ -257,6 +255,8 @@ export interface LogCore {
   readonly uncommittedBytes: number;
   /** Does the caller's disk hang, so that nothing becomes durable? Then other members should lead. */
   setDiskHangs(hangs: boolean): void;
+  /** Tells the core whether the caller still waits for its state. Then other members should lead, and accept proposals. */
+  setStateMissing(isMissing: boolean): void;
   /** The connection to a peer has closed: this is how a process that dies is noticed. */
   peerConnectionLost(peer: NodeId, nowMs: number): void;
   /** When `tick` begins a campaign, unless another member is heard before; infinite when it will not. */

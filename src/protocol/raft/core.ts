@@ -260,6 +260,10 @@ export class RaftCore implements LogCore {
     this.state.diskHangs = hangs;
   }
 
+  setStateMissing(isMissing: boolean): void {
+    this.state.isStateMissing = isMissing;
+  }
+
   get losses(): ToleratedLosses {
     return this;
   }

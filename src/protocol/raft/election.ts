@@ -16,6 +16,9 @@
  * - a node whose disk hangs does not campaign: its request for votes could not leave, and its pre-vote would delay others;
  * - a member of the reserve (`LogCoreOptions.isReserve`) campaigns when another candidate lacks entries that it has, and
  *   otherwise long after the others;
+ * - where a leader may lack entries that another member has applied (`LogCoreOptions.mayForget`), a member without a state
+ *   campaigns only when another candidate lacks entries that it has. Until then it supports no member of the reserve either.
+ *   Such a leader would make a member that is ahead drop its state, which may be the last copy;
  * - a pre-candidate asks again after a heartbeat or two instead of a whole election time-out: others may have noticed the
  *   leader's death a little later.
  */
@@ -28,10 +31,15 @@ import type { RaftMessage } from './types.js';
 type VoteRequest = Extract<RaftMessage, { kind: 'vote-request' | 'pre-vote-request' }>;
 type VoteResponse = Extract<RaftMessage, { kind: 'vote-response' | 'pre-vote-response' }>;
 
+/** Longer than the wait of any member for its election deadline. */
+const NEEDED_ELECTION_TIMEOUTS = 4;
+
 export class Election {
   readonly #state: RaftState;
   readonly #roles: Roles;
   readonly #votes = new Map<NodeId, boolean>();
+  /** When a candidate with data last asked for a pre-vote with a log that is behind this one. */
+  #neededAtMs = Number.NEGATIVE_INFINITY;
   readonly #granted = (id: NodeId): boolean => this.#votes.get(id) === true;
   readonly #refused = (id: NodeId): boolean => this.#votes.get(id) === false;
 
@@ -46,7 +54,16 @@ export class Election {
     if (state.selfIsQuorum && state.mayCampaign) this.campaign(false);
     else if (state.nowMs < state.electionDeadlineMs) return;
     else if (!state.mayCampaign) this.#missLeader();
-    else if (state.isFitToLead) this.preCampaign();
+    else if (!state.isFitToLead) return;
+    else if (this.#yieldsForLackOfState()) this.#roles.becomeFollower(state.term, undefined);
+    else this.preCampaign();
+  }
+
+  /** Returns whether this member leaves the election to members that have their state. */
+  #yieldsForLackOfState(): boolean {
+    const { isStateMissing, options, nowMs } = this.#state;
+    const isNeeded = nowMs - this.#neededAtMs < NEEDED_ELECTION_TIMEOUTS * options.electionTimeoutMs;
+    return isStateMissing && options.mayForget === true && !isNeeded;
   }
 
   /** For a learner, or a removed member: forgets the leader, since others may know the present one. */
@@ -133,10 +150,14 @@ export class Election {
       message.term > state.term &&
       !this.isSticky(message.force) &&
       state.isUpToDate(message.lastIndex, message.lastTerm) &&
-      !this.#goesFirst(from, message);
+      !this.#goesFirst(from, message) &&
+      !(state.isReserve(from) && this.#yieldsForLackOfState());
     if (!granted) {
       const isBehind = !state.isUpToDate(message.lastIndex, message.lastTerm);
-      if (isBehind && !this.isSticky(message.force)) state.isNeeded();
+      if (isBehind && !this.isSticky(message.force)) {
+        if (!state.isReserve(from)) this.#neededAtMs = state.nowMs;
+        state.isNeeded();
+      }
       state.outbox.send(from, { kind: 'pre-vote-response', term: state.term, granted: false });
       return;
     }

@@ -57,6 +57,8 @@ export class RaftState {
   nowMs: number;
   /** The caller's disk hangs: no promise of this node can leave. */
   diskHangs = false;
+  /** The caller has lost its state, or is receiving another one. */
+  isStateMissing = false;
   /** A leader lacks entries that are committed here: the state based on them must be removed (`LogCoreOptions.mayForget`). */
   isContradicted = false;
   /** When a voter without a leader campaigns. */

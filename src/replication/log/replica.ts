@@ -120,7 +120,7 @@ export abstract class Replica<Read>
     this.#state = new ReplicaState(this, start);
     const options = coreOptionsOf(host, start, this.groupLog);
     this.core = host.protocol.createCore(options);
-    this.core.shared?.setStateMissing(start.stateMissing);
+    this.core.setStateMissing(start.stateMissing);
     this.#settlement = new Settlement({
       log: host.log,
       baseIndex: this.groupLog.firstIndex() - 1,
@@ -235,7 +235,7 @@ export abstract class Replica<Read>
     if (this.#failed) return;
     this.guard(() => {
       this.core.setDiskHangs(this.host.disk.hangs);
-      this.core.shared?.setStateMissing(this.#state.isPaused);
+      this.core.setStateMissing(this.#state.isPaused);
       this.core.tick(nowMs);
       this.#snapshots.tick(nowMs);
       if (this.#leader !== undefined && !(this.#leading && this.stateMissing)) this.inquiry.isLed(nowMs);
