@@ -54,13 +54,14 @@ function onStep(
 /** Keeps the log messages of a replica from its group, while all other logs of its node go on. Returns a function that ends this. */
 function isolate(victim: DataReplica): () => void {
   let isIsolated = true;
-  undos.push(
-    patchHidden(DataReplica.prototype, 'receive', (receiver, args, next) => {
-      const isOfGroup = (receiver as DataReplica).logNumber === victim.logNumber;
-      const isCut = isOfGroup && (receiver === victim || args[0] === victim.host.self);
-      return isIsolated && isCut ? undefined : next(args);
-    }),
-  );
+  for (const method of ['receive', 'receiveSnapshot'])
+    undos.push(
+      patchHidden(DataReplica.prototype, method, (receiver, args, next) => {
+        const isOfGroup = (receiver as DataReplica).logNumber === victim.logNumber;
+        const isCut = isOfGroup && (receiver === victim || args[0] === victim.host.self);
+        return isIsolated && isCut ? undefined : next(args);
+      }),
+    );
   return () => {
     isIsolated = false;
   };
