@@ -82,6 +82,15 @@ describe('a transaction', () => {
     return plain(store.write(command('quoin.exec'), encodeTransaction(bytes('a'), [], commands)));
   }
 
+  test('bounds the sum of its read-only scripts, while single reads have a budget each', () => {
+    const store = new TestMachine();
+    const call = callOf('return #("x"):rep(3e7)');
+    const reads = Array.from({ length: 40 }, (): Step => ['quoin.eval-ro', call]);
+    expect(execute(store, ...reads.slice(0, 3))).toEqual([3e7, 3e7, 3e7]);
+    expect(execute(store, ...reads)).toContain('the script was ended');
+    expect(reads.map(() => store.read(command('quoin.eval-ro'), call))).toEqual(reads.map(() => 3e7));
+  });
+
   test('makes the sources of its scripts known', () => {
     const store = new TestMachine();
     const byHash = script(INCREMENT, { source: undefined });

@@ -57,6 +57,7 @@ export const quoinExec: CommandDefinition = {
     const { commands } = transaction;
     if (!commands.some(({ commandId }) => commandId === quoinEval.id || commandId === quoinEvalRo.id))
       return runAll(control, commands);
-    return allOrNothing(context.keyspace, FREE, () => runAll(control, commands));
+    const run = (): Reply[] => allOrNothing(context.keyspace, FREE, () => runAll(control, commands));
+    return context.scripts?.shareBudget(run) ?? run();
   },
 };

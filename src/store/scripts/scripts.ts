@@ -8,7 +8,7 @@
 import { levelOf } from '../../base/levels.js';
 import { type ScriptCall as EngineCall, ScriptEngine, ScriptFailure } from '../../script/engine.js';
 import type { ScriptHost } from '../../script/library/redis.js';
-import { FULL_BUDGET, MAX_STEPS, ScriptEnded, type TimeLimit } from '../../script/meter.js';
+import { type Budget, FULL_BUDGET, MAX_STEPS, ScriptEnded, type TimeLimit } from '../../script/meter.js';
 import { LuaSyntaxError } from '../../script/parse.js';
 import { isWord } from '../arguments.js';
 import type { CommandDefinition, ExecutionContext } from '../command.js';
@@ -73,11 +73,11 @@ export function wasEnded(reply: Reply): boolean {
 export class Scripts {
   /** While this is set, scripts are limited by time and memory instead of counted steps. It must not be set for a replay. */
   timeLimit: TimeLimit | undefined;
-  /** The node that has this state machine. Scripts see it only while they have a time limit, or outside the log. */
+  /** The node that has this state machine. Only timed runs and single read-only scripts see it. */
   node: ScriptNode | undefined;
   readonly #sources: ScriptSources;
-  /** The latest command in the log that has run a script, and what further scripts of the same transaction may do. */
-  #present = { version: -1, budget: FULL_BUDGET };
+  /** What the scripts of the running transaction may still do; undefined outside of one, and in a timed run. */
+  #transactionBudget: Budget | undefined;
 
   constructor(sources: ScriptSources) {
     this.#sources = sources;
@@ -119,28 +119,40 @@ export class Scripts {
     return this.knows(hashOfCall(args)) ? withoutSource(args) : args;
   }
 
+  /** Runs the commands of a transaction, whose scripts share one budget. */
+  shareBudget<Result>(run: () => Result): Result {
+    if (this.timeLimit !== undefined) return run();
+    this.#transactionBudget = FULL_BUDGET;
+    try {
+      return run();
+    } finally {
+      this.#transactionBudget = undefined;
+    }
+  }
+
   run(context: ExecutionContext, args: readonly Buffer[], isReading: boolean): Reply {
     const call = decodeCall(args);
     const source = call.source ?? this.#sources.find(call.hash, context.keyspace.version);
     if (source === undefined) return NO_SCRIPT;
     const { keyspace } = context;
-    const { version } = keyspace;
     const { timeLimit } = this;
     const level = levelOf(context);
-    const isShared = timeLimit === undefined && context.control !== undefined;
     const flags = parseShebang(source, level);
     if (flags instanceof ErrorReply) return flags;
     const isReadOnly = flags?.has('no-writes') === true;
     if (isReading && flags !== undefined && !isReadOnly) return WRITE_FLAG;
     if (flags?.has('no-cluster') === true && keyspace.places?.areTogether !== true) return NO_CLUSTER;
+    const shared = this.#transactionBudget;
+    // What a script learns from its node must not affect what other replicas compute.
+    const seesNode = timeLimit !== undefined || (isReading && shared === undefined);
     const run = new ScriptRun(
       call,
       context,
       isReading || isReadOnly,
       spend,
-      isShared ? undefined : this.node,
+      seesNode ? this.node : undefined,
     );
-    const before = isShared && version === this.#present.version ? this.#present.budget : FULL_BUDGET;
+    const before = shared ?? FULL_BUDGET;
     // At level 1 each read-only script of a transaction has all steps. They count as work, which bounds their sum.
     const budget = isReading ? { steps: MAX_STEPS, work: before.work } : before;
     const { hash, keys } = call;
@@ -179,7 +191,7 @@ export class Scripts {
       if (error instanceof LuaSyntaxError) return compileError(error);
       throw error;
     } finally {
-      if (isShared) this.#present = { version, budget: left };
+      if (shared !== undefined) this.#transactionBudget = left;
     }
   }
 }
