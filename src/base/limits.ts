@@ -15,6 +15,14 @@ export const LIMITS = {
   /** Sources of scripts that a group remembers, together and in number: they are in each checkpoint and snapshot. */
   maxKnownScriptBytes: 1 * MIB,
   maxKnownScripts: 1024,
+  /** What a script may hold at a time: several copies of the largest value, or tables of millions of entries. */
+  maxScriptMemoryBytes: 1024 * MIB,
+  /** One string of a timed run: twice the largest value, and half of what V8 allows. */
+  maxScriptStringBytes: 256 * MIB,
+  /** The reply of a script, in which each member counts 32 bytes besides its own. */
+  maxScriptReplyBytes: 512 * MIB,
+  /** Source for `loadstring` and `load`: the parser cannot be interrupted. */
+  maxLoadedChunkBytes: 512 * KIB,
   /** Longest value. */
   maxValueBytes: 128 * MIB,
   /** All arguments of one request together: one value of the greatest size, and keys around it. */

@@ -4,7 +4,7 @@
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { SCRIPT_LIMITS } from './limits.js';
+import { LIMITS } from '../base/limits.js';
 
 /** The share of the heap that may be in use while a script runs. The rest is the young generation and V8's working space. */
 const USABLE_SHARE = 0.7;
@@ -47,7 +47,7 @@ export class HeapGuard {
     const heldBytes = usedBytes - this.#baselineBytes;
     if (heldBytes + bytes <= ALWAYS_ALLOWED_BYTES) return true;
     return (
-      heldBytes <= share * SCRIPT_LIMITS.maxScriptMemoryBytes &&
+      heldBytes <= share * LIMITS.maxScriptMemoryBytes &&
       statistics.used_heap_size + bytes <= share * USABLE_SHARE * statistics.heap_size_limit
     );
   }

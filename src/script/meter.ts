@@ -9,8 +9,8 @@
  * A *timed* run happens once. Steps and work then only decide how often the clock and the heap are checked.
  */
 
+import { LIMITS } from '../base/limits.js';
 import { HeapGuard } from './heap.js';
-import { SCRIPT_LIMITS } from './limits.js';
 
 /** The steps of a counted run: less than the time for which a leader may be silent. */
 export const MAX_STEPS = 1_000_000;
@@ -86,8 +86,7 @@ export class Meter {
   check(bytes = 0): void {
     if (this.#timeLimit === undefined) this.end();
     this.checkTime();
-    if (!this.#heap.hasCapacity(Math.min(bytes, SCRIPT_LIMITS.maxScriptStringBytes)))
-      this.end(TOO_MUCH_MEMORY);
+    if (!this.#heap.hasCapacity(Math.min(bytes, LIMITS.maxScriptStringBytes))) this.end(TOO_MUCH_MEMORY);
     this.steps = STEPS_PER_CHECK;
   }
 
@@ -138,7 +137,7 @@ export class Meter {
   checkLength(length: number): void {
     if (this.#timeLimit === undefined) {
       if (length > MAX_STEPS * STEP_BYTES) this.end();
-    } else if (length > SCRIPT_LIMITS.maxScriptStringBytes) this.end(TOO_MUCH_MEMORY);
+    } else if (length > LIMITS.maxScriptStringBytes) this.end(TOO_MUCH_MEMORY);
   }
 
   /** Notes the result of a concatenation. V8 keeps it as a rope, and copies the bytes when they are first read. */

@@ -21,6 +21,7 @@ import type { EventualStatistics } from '../replication/quorum/statistics.js';
 import type { Request, Route } from '../replication/request.js';
 import { refusalAtLevel } from '../store/command-levels.js';
 import { replicasAwaited } from '../store/replication/primary.js';
+import type { ScriptNode } from '../store/scripts/script-node.js';
 import type { HottestSlot } from '../store/slots/slot-loads.js';
 import type { BucketDescription } from '../store/types.js';
 import type { TopologyName } from '../topology/names.js';
@@ -49,6 +50,7 @@ export class Node implements NodeServer {
   readonly level: LevelStatus;
   readonly topology: TopologyName;
   readonly channels: Channels;
+  readonly scriptNode: ScriptNode;
   readonly traffic: ClientTraffic;
   readonly reports: Reports;
   readonly rates: RateHistory;
@@ -70,6 +72,7 @@ export class Node implements NodeServer {
     this.version = resources.level.release.version;
     this.level = this.#parts.clusterLevel;
     this.channels = this.#parts.channels;
+    this.scriptNode = this.#parts.scriptNode;
     this.reports = this.#parts.reports;
     this.rates = new RateHistory(this);
     this.watchTicks(() => this.rates.tick());

@@ -34,6 +34,7 @@ import { Pump } from '../replication/pump.js';
 import { EventualBuckets } from '../replication/quorum/eventual-buckets.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
 import { StoredHistories } from '../store/feed/stored-histories.js';
+import type { ScriptNode } from '../store/scripts/script-node.js';
 import { SlotLoads } from '../store/slots/slot-loads.js';
 import { createTopology } from '../topology/index.js';
 import type { Topology } from '../topology/topology.js';
@@ -123,6 +124,7 @@ export class NodeParts {
   readonly rebalancer: Rebalancer;
   readonly backups: Backups;
   readonly channels: Channels;
+  readonly scriptNode: ScriptNode;
   readonly reports: Reports;
   readonly clusterLevel: ClusterLevel;
   readonly watches: Watches;
@@ -233,12 +235,18 @@ export class NodeParts {
       onFailure: (error) => life.fail(error),
     });
     this.links = new Links({ ...shared, clock, self, topology: this.topology });
+    this.scriptNode = {
+      limits: configuration.limits,
+      subscriptions: () => this.channels.subscriptions,
+      info: undefined,
+    };
     const replicated = {
       ...shared,
       log,
       engines,
       level,
       loads: this.loads,
+      scriptNode: this.scriptNode,
       clientClock: new ClientClock(clock, this.time),
       room: this.room,
       topology: this.topology,

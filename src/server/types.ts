@@ -16,6 +16,7 @@ import type { Obstacle } from '../replication/obstacle.js';
 import type { TurnParticipant } from '../replication/pump.js';
 import type { EventualStatistics } from '../replication/quorum/statistics.js';
 import type { Request, Route } from '../replication/request.js';
+import type { ScriptNode } from '../store/scripts/script-node.js';
 import type { HottestSlot } from '../store/slots/slot-loads.js';
 import type { BucketDescription } from '../store/types.js';
 import type { TopologyName } from '../topology/names.js';
@@ -107,6 +108,8 @@ export interface NodeServer {
   readonly topology: TopologyName;
   /** Publish/subscribe over the whole cluster. */
   readonly channels: Channels;
+  /** What the scripts that run on this node learn from it. */
+  readonly scriptNode: Pick<ScriptNode, 'info'>;
   /** What the servers for clients count. */
   readonly traffic: ClientTraffic;
   /** What all nodes report to one that shows the cluster. */

@@ -14,10 +14,10 @@ function timedWorld(): ScriptWorld {
   const world = new ScriptWorld(bucketOf(0), 2, { isExpired: () => false });
   world.store.machine.scripts.node = {
     limits: { maxKeyBytes: 100, maxValueBytes: 1000 },
-    subscriptions: {
+    subscriptions: () => ({
       countOf: (kind, name) => (kind === 'channel' && name.toString() === 'news' ? 2 : 0),
       names: (kind) => (kind === 'channel' ? ['news', 'sport'] : ['n*']).map(bytes),
-    },
+    }),
     info: (sections) => new VerbatimReply(`# ${sections.join()}`),
   };
   return world;

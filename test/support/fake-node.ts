@@ -384,6 +384,7 @@ export class FakeNode implements NodeServer {
   };
   readonly topology: TopologyName = 'managed';
   readonly channels: Channels;
+  readonly scriptNode: NodeServer['scriptNode'] = { info: undefined };
   readonly traffic = new ClientTraffic();
   readonly reports = reportsAlone();
   readonly rates: RateHistory = new RateHistory(this);

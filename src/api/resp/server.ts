@@ -13,6 +13,7 @@ import { AccessControl } from '../access/access-control.js';
 import type { ConnectionPlaces } from '../connection-places.js';
 import { closeLingering } from '../lingering-close.js';
 import { createCommandTable } from './commands/index.js';
+import { renderInfo } from './commands/info.js';
 import { ClientConnection } from './connection.js';
 import { type LocalRequest, runLocally } from './local-connection.js';
 import { MAX_CLIENTS, MAX_CLIENTS_OF_ADDRESS } from './messages.js';
@@ -89,6 +90,7 @@ class RespServer {
       logger,
     );
     this.state.sync = sync ?? 'always';
+    node.scriptNode.info = (sections) => renderInfo(this.state, sections);
     const { state } = this;
     this.#stopFollowingUsers = state.access.onChange((changed) => {
       for (const client of state.sessions.values())

@@ -17,6 +17,7 @@ import type { Membership } from '../../peers/membership.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { StoredHistories } from '../../store/feed/stored-histories.js';
 import type { ReplicationName } from '../../store/replication/index.js';
+import type { ScriptNode } from '../../store/scripts/script-node.js';
 import { SlotHolders } from '../../store/slots/slot-holders.js';
 import type { SlotLoads } from '../../store/slots/slot-loads.js';
 import { createStateMachine } from '../../store/state-machine.js';
@@ -79,6 +80,8 @@ export interface LogsHost
   readonly checkpointer: Checkpointer;
   readonly engines: EngineHost;
   readonly loads: SlotLoads;
+  /** Absent where replicas run without a whole node. */
+  readonly scriptNode?: ScriptNode;
   readonly histories: StoredHistories;
   readonly leaders: Leaders;
   readonly clientClock: ClientClock;
@@ -461,6 +464,7 @@ export class LogGroups implements ReplicationRuntime {
       histories: this.host.histories,
       nodeLevel: this.host.level,
     });
+    machine.scripts.node = this.host.scriptNode;
     return new DataReplica(
       this.host,
       recover((head) => machine.restoreHead(head)),

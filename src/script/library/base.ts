@@ -1,7 +1,7 @@
 /** The global functions of Lua 5.1 that Redis has. `load` and `loadstring` compile with the same compiler. */
 
+import { LIMITS } from '../../base/limits.js';
 import { compile } from '../compile.js';
-import { SCRIPT_LIMITS } from '../limits.js';
 import type { Machine } from '../machine.js';
 import { LuaSyntaxError } from '../parse.js';
 import { LuaTable } from '../table.js';
@@ -27,7 +27,7 @@ export function addBase(machine: Machine): void {
   const load = (source: string, name: string): LuaResult => {
     machine.spend((source.length + 100) * STEPS_TO_COMPILE);
     // The parser cannot be interrupted.
-    if (source.length > SCRIPT_LIMITS.maxLoadedChunkBytes) return [undefined, `${name}: chunk is too long`];
+    if (source.length > LIMITS.maxLoadedChunkBytes) return [undefined, `${name}: chunk is too long`];
     const level = machine.clusterLevel;
     try {
       return machine.addChunk((firstPlace) => compile(source, machine, { name, firstPlace, level })).main;

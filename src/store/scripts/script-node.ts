@@ -15,7 +15,7 @@ export interface SizeLimits {
 export interface ScriptNode {
   readonly limits: SizeLimits;
   /** The subscriptions of this node's clients. */
-  readonly subscriptions: {
+  subscriptions(): {
     countOf(kind: SubscriptionKind, name: Buffer): number;
     names(kind: SubscriptionKind): readonly Buffer[];
   };
@@ -33,10 +33,11 @@ export const PUBSUB_SUBCOMMANDS: ReadonlySet<string> = new Set([
 
 /** Returns undefined if the number of arguments is wrong. */
 export function answerPubSub(
-  { subscriptions }: ScriptNode,
+  node: ScriptNode,
   subcommand: string,
   args: readonly Buffer[],
 ): Reply | undefined {
+  const subscriptions = node.subscriptions();
   if (subcommand === 'numpat') return args.length === 0 ? subscriptions.names('pattern').length : undefined;
   const kind = subcommand.startsWith('shard') ? 'shard' : 'channel';
   if (subcommand.endsWith('numsub'))

@@ -1,6 +1,6 @@
 /** Converts replies of commands to values of scripts, and the results of scripts to replies, as Redis does. */
 
-import { SCRIPT_LIMITS } from '../../script/limits.js';
+import { LIMITS } from '../../base/limits.js';
 import type { Meter } from '../../script/meter.js';
 import { LuaTable } from '../../script/table.js';
 import type { LuaValue } from '../../script/values.js';
@@ -94,7 +94,7 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
   let sizeBytes = 0;
   const grow = (bytes: number): void => {
     sizeBytes += bytes;
-    if (sizeBytes > SCRIPT_LIMITS.maxScriptReplyBytes) meter.end('its reply is too large');
+    if (sizeBytes > LIMITS.maxScriptReplyBytes) meter.end('its reply is too large');
   };
   const toLine = (text: string): string => {
     grow(text.length);

@@ -1,0 +1,33 @@
+/** A script sees the node that runs it. */
+import { expect, test } from 'vitest';
+import { VerbatimReply } from '../../src/store/reply.js';
+import { encodeCall } from '../../src/store/scripts/script-call.js';
+import { hashOf } from '../../src/store/scripts/sources.js';
+import { openServer } from '../api/resp/test-server.js';
+import { bytes } from '../support/test-machine.js';
+import { NodeWorld } from './support-nodes.js';
+
+test.each(['quoin.eval-ro'])('%s gets INFO and the subscriptions of its node', async (command) => {
+  const world = new NodeWorld('script node', 1);
+  const node = (await world.startAll())[0]!;
+  node.scriptNode.info = () => new VerbatimReply('# Server');
+  node.channels.subscriptions.add('channel', bytes('news'), { receive: () => {} });
+  const source = bytes('return {redis.call("INFO"),redis.call("PUBSUB","NUMSUB","news")}');
+  const call = {
+    routingKey: bytes('a'),
+    hash: hashOf(source),
+    source,
+    keys: [],
+    args: [],
+    rights: bytes(''),
+  };
+  await world.run(node, ['SET', 'a', '1']);
+  expect(await world.run(node, [command, ...encodeCall(call)])).toEqual(['# Server', ['news', 1]]);
+});
+
+test('the RESP server answers the INFO of scripts', async () => {
+  const { node } = await openServer();
+  expect(node.scriptNode.info?.([bytes('server')])).toMatchObject({
+    text: expect.stringContaining('redis_version:') as string,
+  });
+});
