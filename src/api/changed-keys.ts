@@ -38,6 +38,7 @@ export async function changedKeys(
   const keys = new Map<string, ChangedKey>();
   let reached = after;
   try {
+    stream.ignoreValues();
     stream.seekPresent();
     for (;;) {
       const leftMs = untilMs - performance.now() + (stream.isPresent ? 0 : PATIENCE_MS);

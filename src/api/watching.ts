@@ -1,5 +1,6 @@
 /** Watches for servers that wait for events, and changes as JSON: the same on all ways to a client. */
 import { QuoinError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
 import type { MapBarrier } from '../server/channels/map-barrier.js';
 import type { NodeServer } from '../server/types.js';
 import type { Watch, WatchEvent } from '../server/watches/watch.js';
@@ -75,6 +76,10 @@ export class EventStream {
   }
 
   /** As in `Watch`. */
+  ignoreValues(): void {
+    this.#watch.ignoreValues();
+  }
+
   seekPresent(): void {
     this.#watch.seekPresent();
   }
@@ -109,13 +114,28 @@ export interface JsonChange {
   readonly position: string;
 }
 
+/** JSON needs up to this many bytes for one byte of text. */
+const ESCAPE_BYTES = 6;
+
+/** Like `jsonBytes`, but a value whose escapes would exceed what a client reads, such as a large bitmap, goes in base64. */
+function toJsonValue(value: Buffer): ReturnType<typeof jsonBytes> {
+  if (value.length * ESCAPE_BYTES <= LIMITS.maxRequestBytes) return jsonBytes(value);
+  let sizeBytes = value.length;
+  for (let at = 0; at < value.length && sizeBytes <= LIMITS.maxRequestBytes; at++) {
+    const byte = value[at]!;
+    if (byte === 0x0a || byte === 0x22 || byte === 0x5c) sizeBytes++;
+    else if (byte < 0x20) sizeBytes += ESCAPE_BYTES - 1;
+  }
+  return sizeBytes <= LIMITS.maxRequestBytes ? jsonBytes(value) : { base64: value.toString('base64') };
+}
+
 /** The changes of one event. Changes of one transaction have the same position. */
 export function jsonChanges({ kind, changes }: WatchEvent, position: string): readonly JsonChange[] {
   if (kind === 'reset') return [{ type: 'reset', position }];
   return changes.map(({ type, key, value, version }) => ({
     type,
     key: jsonBytes(key),
-    ...(type === 'put' ? { value: jsonBytes(value) } : {}),
+    ...(type === 'put' ? { value: toJsonValue(value) } : {}),
     version,
     position,
   }));

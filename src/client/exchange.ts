@@ -136,6 +136,9 @@ function requestAnswer(
   });
 }
 
+/** A watch sends the largest value in base64. */
+const MAX_ANSWER_BYTES = 2 * LIMITS.maxRequestBytes;
+
 /** The whole body. Rejects when the answer is cut off, or larger than any that a node gives. */
 function receive(response: IncomingMessage): Promise<Buffer> {
   return new Promise((resolve, reject) => {
@@ -144,7 +147,7 @@ function receive(response: IncomingMessage): Promise<Buffer> {
     response.on('data', (chunk: Buffer) => {
       chunks.push(chunk);
       sizeBytes += chunk.length;
-      if (sizeBytes > LIMITS.maxRequestBytes) response.destroy(new Error('the answer is too large'));
+      if (sizeBytes > MAX_ANSWER_BYTES) response.destroy(new Error('the answer is too large'));
     });
     response.on('error', reject);
     response.on('end', () => resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, sizeBytes)));

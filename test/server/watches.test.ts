@@ -1,53 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { WatchedKeys } from '../../sim/checkers/watched-keys.js';
-import type { Node } from '../../src/server/node.js';
-import { PositionTexts } from '../../src/server/watches/position.js';
-import type { Watch, WatchEvent } from '../../src/server/watches/watch.js';
 import { NodeWorld } from './support-nodes.js';
-
-/** Takes all events at once, and checks them. */
-class Watcher {
-  readonly events: WatchEvent[] = [];
-  readonly keys = new WatchedKeys((key) => key.startsWith('count'));
-  failure: unknown;
-  watch!: Watch;
-
-  static on(node: Node, { prefix = '', after }: { prefix?: string; after?: string } = {}): Watcher {
-    const watcher = new Watcher();
-    const take = (): void => {
-      try {
-        for (const event of watcher.watch.take()) {
-          watcher.events.push(event);
-          watcher.keys.take(event);
-        }
-      } catch (error) {
-        watcher.failure = error;
-      }
-    };
-    const bucket = node.bucketByName('default')!;
-    watcher.watch = node.watch(bucket, Buffer.from(prefix), after, () => queueMicrotask(take));
-    return watcher;
-  }
-
-  get isBegun(): boolean {
-    return this.events.length > 0;
-  }
-
-  /** `put a=1`, and so on. */
-  get changes(): string[] {
-    return this.events.flatMap(({ kind, changes }) =>
-      kind === 'reset'
-        ? ['reset']
-        : changes.map(({ type, key, value }) =>
-            type === 'put' ? `put ${key.toString()}=${value.toString()}` : `${type} ${key.toString()}`,
-          ),
-    );
-  }
-}
-
-function textOf(node: Node, { position }: WatchEvent): string {
-  return new PositionTexts(node.map()!.clusterId, node.bucketByName('default')!.id).write(position);
-}
+import { toPositionText, Watcher } from './support-watcher.js';
 
 describe('a watcher', () => {
   test('gets the changes of keys with its prefix from the moment it begins', async () => {
@@ -71,7 +24,7 @@ describe('a watcher', () => {
     await world.run(nodes[0]!, ['SET', 'a', '1']);
     await world.run(nodes[0]!, ['SET', 'b', '1']);
     await world.until('it has both', () => first.changes.length === 2);
-    const after = textOf(nodes[0]!, first.events[1]!);
+    const after = toPositionText(nodes[0]!, first.events[1]!);
     first.watch.close();
     await world.run(nodes[0]!, ['SET', 'c', '1']);
     const second = Watcher.on(nodes[1]!, { after });

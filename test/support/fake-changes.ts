@@ -69,7 +69,9 @@ export class FakeChanges {
         return performance.now();
       },
       groups: () => [GROUP],
+      nextGroup: GROUP + 1,
       ownerOf: () => GROUP,
+      countMembers: () => 1,
       membersOf: () => ['n1'],
       ask: (_node, _group, question, answered) => {
         this.#waiting.push({ bucketId, question, answered, untilMs: performance.now() + question.waitMs });

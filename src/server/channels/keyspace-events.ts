@@ -74,6 +74,7 @@ class FollowedBucket {
     });
     const { clock, watches } = events.host;
     this.#watch = watches.open(description, ANY_KEY, undefined, () => clock.defer(() => this.#read()));
+    this.#watch.ignoreValues();
   }
 
   close(): void {

@@ -1,6 +1,17 @@
 /** The messages by which a node follows the changes of a bucket in a group: a question, and its answer. */
-import { type Codec, flag, listOf, oneOf, optional, record, varint } from '../../base/codec.js';
-import { adoption, change } from '../../store/feed/change-codec.js';
+import {
+  type Codec,
+  decode,
+  encode,
+  flag,
+  fromLevel,
+  listOf,
+  oneOf,
+  optional,
+  record,
+  varint,
+} from '../../base/codec.js';
+import { adoption, change, listOmitted, markOmitted } from '../../store/feed/change-codec.js';
 import type { Adoption, LogPosition } from '../../store/feed/change-feed.js';
 import type { Change } from '../../store/feed/change-history.js';
 import type { PresentRecords } from '../../store/feed/present-records.js';
@@ -27,10 +38,11 @@ const OUTCOMES = ['read', 'gone', 'refused'] as const;
 export interface FeedAnswer {
   readonly number: number;
   readonly outcome: (typeof OUTCOMES)[number];
+  /** With `gone`: the end of the reader's term if the reader is beyond it, or else zeros. */
   readonly position: LogPosition;
   /** The group owns slots. */
   readonly ownsSlots: boolean;
-  /** False: there were more changes than fit. */
+  /** False: there were more changes than fit. With `gone`, true: the bucket was emptied, so no member can continue. */
   readonly isComplete: boolean;
   readonly adoptions: readonly Adoption[];
   readonly changes: readonly Change[];
@@ -50,7 +62,7 @@ export const feedQuestion: Codec<FeedQuestion> = record({
   replaces: varint,
 });
 
-export const feedAnswer: Codec<FeedAnswer> = record({
+const feedAnswer = record<FeedAnswer & { readonly omitted: readonly number[] | undefined }>({
   number: varint,
   outcome: oneOf(OUTCOMES),
   position,
@@ -59,4 +71,14 @@ export const feedAnswer: Codec<FeedAnswer> = record({
   adoptions: listOf(adoption),
   changes: listOf(change),
   present: optional(record<PresentRecords>({ records: listOf(change), nextToken: varint })),
+  omitted: fromLevel(2, listOf(varint)),
 });
+
+export function encodeAnswer(answer: FeedAnswer, level: number): Buffer {
+  return encode(feedAnswer, { ...answer, omitted: listOmitted(answer.changes) }, level);
+}
+
+export function decodeAnswer(bytes: Buffer): FeedAnswer {
+  const answer = decode(feedAnswer, bytes);
+  return { ...answer, changes: markOmitted(answer.changes, answer.omitted) };
+}

@@ -15,16 +15,22 @@
 import { TOKEN_END } from '../../base/slots.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { Adoption, LogPosition } from '../../store/feed/change-feed.js';
-import type { Change } from '../../store/feed/change-history.js';
+import { type Change, keepLastPerKey } from '../../store/feed/change-history.js';
 import type { FeedAnswer, FeedQuestion } from './feed-codec.js';
-import type { WatchPosition } from './position.js';
+import { versionIn, type WatchPosition } from './position.js';
 
 /** How long a question waits for a change. */
 const WAIT_MS = 3000;
 /** A member that has not answered by then is not asked again at once. */
-const PATIENCE_MS = 1500;
+const TIMEOUT_MS = 1500;
+/** The timeout doubles this often when members do not answer in time, as happens with large values. */
+const MAX_BACKOFFS = 2;
+/** How long a member that cannot be reached is awaited when the others lack the changes. */
+const ABSENT_MEMBER_MS = 5000;
+/** The position before the first entry of a log. */
+const ORIGIN: LogPosition = { term: 0, version: 0 };
 const PAUSE_MS = 30;
-/** For the changes of a group whose slots have moved. After that the reader begins again. */
+/** For the changes of a group whose slots have moved, if that group answers without them. After that the reader begins again. */
 const LONGEST_HOLD_MS = 10_000;
 
 /** The cluster, as a follower sees it. */
@@ -33,7 +39,10 @@ export interface FollowedGroups {
   readonly nowMs: number;
   /** Groups with keys. */
   groups(): readonly number[];
+  /** Groups from this id on are newer than this node's map. Undefined: ids may be used again. */
+  readonly nextGroup: number | undefined;
   ownerOf(token: number): number;
+  countMembers(group: number): number;
   /** Members that can be asked now. The first one is preferred. */
   membersOf(group: number): readonly NodeId[];
   /** `answered` is called later, or never. Returns the number of the question. */
@@ -48,6 +57,10 @@ export interface FollowedGroups {
 export interface FeedReader {
   /** True: the reader takes nothing at present. It calls `goOn` when it does. */
   readonly isFull: boolean;
+  /** The reader's state depends on nothing after this position, although it has read further. */
+  readonly basis?: WatchPosition | undefined;
+  /** Returns whether the reader cannot go on without the value of this change. */
+  needsValue?(change: Change): boolean;
   /** The follower knows its position. Changes from now on follow. */
   begun(): void;
   /** What the reader knows does not count any more, and the present state follows. */
@@ -70,7 +83,7 @@ interface Asked {
 /** What is known of one group. */
 class GroupCursor {
   readonly group: number;
-  /** Undefined: the group has not said yet where its log is. One that comes while others are followed must not have slots yet. */
+  /** Undefined: the group has not said yet where its log is. */
   position: LogPosition | undefined;
   asked: Asked | undefined;
   /** The number of a question whose answer is not awaited any more. */
@@ -89,19 +102,18 @@ class GroupCursor {
   heldSinceMs: number | undefined;
   notBeforeMs = 0;
   attempts = 0;
+  timeouts = 0;
+  /** When a member last said that it has nothing more. */
+  completeAtMs = 0;
   /** Members whose histories do not reach back to the position. */
   readonly gone = new Set<NodeId>();
+  /** Since when all members that can be reached are among them. */
+  goneSinceMs: number | undefined;
 
   constructor(group: number, position: LogPosition | undefined) {
     this.group = group;
     this.position = position;
   }
-}
-
-/** Only the last change of a key counts: no client has seen the others. */
-function withoutRepeats(changes: readonly Change[]): readonly Change[] {
-  if (changes.length < 2) return changes;
-  return [...new Map(changes.map((change) => [change.key.toString('latin1'), change])).values()];
 }
 
 export class FeedFollower {
@@ -172,8 +184,8 @@ export class FeedFollower {
     const groups = new Set(this.#groups.groups());
     for (const group of groups)
       if (!this.#cursors.has(group)) this.#cursors.set(group, new GroupCursor(group, undefined));
-    for (const [group, { position }] of this.#cursors) {
-      if (groups.has(group)) continue;
+    for (const [group, { position, answer }] of this.#cursors) {
+      if (groups.has(group) || (this.#isBegun && answer !== undefined)) continue;
       this.#cursors.delete(group);
       this.#former.set(group, position?.version ?? 0);
     }
@@ -188,7 +200,9 @@ export class FeedFollower {
     const isPreferred = members[0] === asked.node || cursor.gone.has(members[0]!);
     if (nowMs < asked.untilMs && members.includes(asked.node) && (isPreferred || !asked.waits)) return;
     cursor.asked = undefined;
-    if (nowMs >= asked.untilMs) cursor.attempts++;
+    if (nowMs < asked.untilMs) return;
+    cursor.attempts++;
+    cursor.timeouts++;
   }
 
   /** Reads what has been answered, and asks for more. */
@@ -244,9 +258,7 @@ export class FeedFollower {
   /** Passes on what it can of an answer. Returns whether that was anything. */
   #read(cursor: GroupCursor, answer: FeedAnswer): boolean {
     if (cursor.position === undefined) {
-      if (answer.ownsSlots) this.#restart();
-      cursor.position = answer.position;
-      this.#finish(cursor);
+      this.#addGroup(cursor, answer);
       return true;
     }
     let hasMoved = false;
@@ -269,6 +281,18 @@ export class FeedFollower {
     return hasMoved;
   }
 
+  /** Starts to follow a group that is newer than the position. If it has had slots, all of its changes are news. */
+  #addGroup(cursor: GroupCursor, answer: FeedAnswer): void {
+    if (!answer.ownsSlots && answer.adoptions.length === 0) {
+      cursor.position = answer.position;
+      this.#finish(cursor);
+      return;
+    }
+    cursor.answer = undefined;
+    if (this.#groups.nextGroup === undefined) this.#restart();
+    else cursor.position = ORIGIN;
+  }
+
   get #isStopped(): boolean {
     return this.#isClosed || this.#reader.isFull;
   }
@@ -280,7 +304,7 @@ export class FeedFollower {
     cursor.position = { term: position.term, version };
     // Other keys will be read with this change.
     const read = changes.slice(first, cursor.change).filter(({ token }) => token < this.#readTo);
-    if (read.length > 0) this.#reader.changed(withoutRepeats(read), cursor.group);
+    if (read.length > 0) this.#reader.changed(keepLastPerKey(read), cursor.group);
   }
 
   /** Returns whether the answer has been read as a whole. */
@@ -315,12 +339,21 @@ export class FeedFollower {
       return true;
     }
     cursor.heldSinceMs ??= nowMs;
-    if (from === undefined || nowMs - cursor.heldSinceMs > LONGEST_HOLD_MS) this.#restart();
-    else if (from.answer === undefined) {
+    if (this.#isHoldHopeless(giver, cursor.heldSinceMs)) this.#restart();
+    else if (from !== undefined && from.answer === undefined) {
       from.isHurried = true;
       if (from.asked?.waits === true) from.asked = undefined;
     }
     return false;
+  }
+
+  /** A source group that is slow or out of reach is awaited. One that is gone, lacks the changes or waits itself is not. */
+  #isHoldHopeless(source: number, heldSinceMs: number): boolean {
+    const { nowMs, nextGroup = Number.POSITIVE_INFINITY } = this.#groups;
+    const from = this.#cursors.get(source);
+    if (from === undefined) return source < nextGroup && !this.#groups.groups().includes(source);
+    if (from.completeAtMs - heldSinceMs > LONGEST_HOLD_MS) return true;
+    return nowMs - Math.max(heldSinceMs, from.heldSinceMs ?? nowMs) > LONGEST_HOLD_MS;
   }
 
   #isAskedForRecords({ group }: GroupCursor): boolean {
@@ -339,7 +372,10 @@ export class FeedFollower {
     const members = this.#groups.membersOf(cursor.group);
     const left = members.filter((member) => !cursor.gone.has(member));
     if (left.length === 0) {
-      if (members.length > 0) this.#restart();
+      if (members.length === 0) return;
+      cursor.goneSinceMs ??= nowMs;
+      const isAnyAbsent = members.length < this.#groups.countMembers(cursor.group);
+      if (!isAnyAbsent || nowMs - cursor.goneSinceMs >= ABSENT_MEMBER_MS) this.#restart();
       return;
     }
     const { position } = cursor;
@@ -347,7 +383,8 @@ export class FeedFollower {
     const waitMs = waits ? WAIT_MS : 0;
     const node = left[cursor.attempts % left.length]!;
     const search = seeksPresent || position === undefined ? this.#searches : 0;
-    const asked: Asked = { node, waits, search, untilMs: nowMs + waitMs + PATIENCE_MS, number: 0 };
+    const untilMs = nowMs + waitMs + TIMEOUT_MS * 2 ** Math.min(cursor.timeouts, MAX_BACKOFFS);
+    const asked: Asked = { node, waits, search, untilMs, number: 0 };
     cursor.asked = asked;
     const question = {
       after: position,
@@ -358,24 +395,62 @@ export class FeedFollower {
     };
     cursor.replaced = 0;
     asked.number = this.#groups.ask(node, cursor.group, question, (answer) => {
-      if (cursor.asked !== asked || this.#cursors.get(cursor.group) !== cursor) return;
+      if (this.#cursors.get(cursor.group) !== cursor) return;
+      if (cursor.asked !== asked && !this.#isStillUseful(cursor, question, answer)) return;
       this.#answered(cursor, asked, answer);
       this.goOn();
     });
   }
 
+  /** Returns whether a late answer continues where the cursor still is. A large value may take longer than any timeout. */
+  #isStillUseful(
+    cursor: GroupCursor,
+    { after, recordsFrom }: Pick<FeedQuestion, 'after' | 'recordsFrom'>,
+    { changes, present }: FeedAnswer,
+  ): boolean {
+    if (after === undefined || cursor.position !== after || cursor.answer !== undefined) return false;
+    if (present === undefined) return changes.length > 0;
+    return recordsFrom === this.#readTo && this.#isAskedForRecords(cursor);
+  }
+
+  #lacksValue({ changes }: FeedAnswer): boolean {
+    return changes.some(
+      (change) =>
+        change.isValueOmitted === true &&
+        change.token < this.#readTo &&
+        this.#reader.needsValue?.(change) === true,
+    );
+  }
+
+  /** The member cannot continue from the cursor's position. */
+  #handleGone(cursor: GroupCursor, node: NodeId, { outcome, position, isComplete }: FeedAnswer): void {
+    const { basis } = this.#reader;
+    const hasDiverged = outcome === 'gone' && position.version > 0;
+    if (outcome === 'gone' && isComplete) this.#restart();
+    // A new primary lacks the end of the log, but nothing in it concerned this reader.
+    else if (hasDiverged && basis !== undefined && versionIn(basis, cursor.group) <= position.version)
+      cursor.position = position;
+    else cursor.gone.add(node);
+  }
+
   #answered(cursor: GroupCursor, { node, waits, search }: Asked, answer: FeedAnswer): void {
     cursor.asked = undefined;
     cursor.isHurried = false;
+    cursor.timeouts = 0;
     const { outcome, isComplete, changes, present } = answer;
+    if (outcome === 'gone' || this.#lacksValue(answer)) {
+      this.#handleGone(cursor, node, answer);
+      return;
+    }
     const isFound = search > cursor.present && isComplete;
     const isNews = changes.length > 0 || present !== undefined || cursor.position === undefined || isFound;
     if (outcome === 'refused' || (outcome === 'read' && !waits && !isNews))
       cursor.notBeforeMs = this.#groups.nowMs + PAUSE_MS;
     if (outcome === 'refused') cursor.attempts++;
-    if (outcome === 'gone') cursor.gone.add(node);
     if (outcome !== 'read') return;
     cursor.gone.clear();
+    cursor.goneSinceMs = undefined;
+    if (isComplete) cursor.completeAtMs = this.#groups.nowMs;
     cursor.attempts = 0;
     cursor.change = 0;
     cursor.adoption = 0;

@@ -5,16 +5,23 @@
  * A reader begins behind everything that was acknowledged before, as a linearizable read would, and can ask for as much later.
  */
 import { LIMITS } from '../../base/limits.js';
+import type { NodeLevel } from '../../base/node-level.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { DataReplica } from '../../replication/log/data-replica.js';
 import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
+import { OMITTED_VALUES_LEVEL } from '../../store/feed/change-codec.js';
+import type { Change } from '../../store/feed/change-history.js';
+import { HistoryBudget } from '../../store/feed/history-budget.js';
+import type { FindValue } from '../../store/feed/large-values.js';
 import type { FeedAnswer, FeedQuestion } from './feed-codec.js';
 
 /** A watcher that was away for less finds its position again. */
 const KEPT_MS = 300_000;
-const TIDY_MS = 10_000;
+const AGE_EVERY_MS = 1000;
+/** A waiting reader learns after this time that the log has gone on. With a recent position it can continue at a new member. */
+const PROGRESS_MS = 200;
 
-function refusalOf(number: number, outcome: 'gone' | 'refused'): FeedAnswer {
+export function toRejection(number: number, outcome: 'gone' | 'refused'): FeedAnswer {
   const position = { term: 0, version: 0 };
   return {
     number,
@@ -28,21 +35,63 @@ function refusalOf(number: number, outcome: 'gone' | 'refused'): FeedAnswer {
   };
 }
 
+/** Looks up omitted values in the store. Each key is read once, however often it has changed. */
+function createValueFinder({ machine }: DataReplica, bucketId: number): FindValue {
+  const records = new Map<string, Change | undefined>();
+  return ({ token, key, version }) => {
+    const name = key.toString('latin1');
+    if (!records.has(name)) {
+      const found = machine.presentRecords(bucketId, token, 1)?.records ?? [];
+      records.set(
+        name,
+        found.find((record) => record.key.equals(key)),
+      );
+    }
+    const record = records.get(name);
+    return record?.version === version ? record.value : undefined;
+  };
+}
+
+function noteAppliedTerm({ machine: { feed }, groupLog, appliedIndex }: DataReplica): void {
+  if (!feed.knowsTerm) feed.noteTerm(Math.max(0, groupLog.term(appliedIndex)));
+}
+
 interface Waiting {
   readonly logNumber: number;
   readonly question: FeedQuestion;
   readonly answer: (answer: FeedAnswer) => void;
-  readonly untilMs: number;
+  readonly sinceMs: number;
 }
 
 export class FeedSource {
   readonly #logs: ReplicatedLogs;
   /** By the node that asks, and the number of its question. */
   readonly #waiting = new Map<string, Waiting>();
-  #nextTidyMs = 0;
+  readonly #level: NodeLevel;
+  readonly #budget: HistoryBudget;
+  readonly #prepared = new WeakSet<DataReplica>();
+  #nextAgingMs = 0;
 
-  constructor(logs: ReplicatedLogs) {
+  constructor(logs: ReplicatedLogs, level: NodeLevel) {
     this.#logs = logs;
+    this.#level = level;
+    this.#budget = new HistoryBudget(() =>
+      [...logs.allData()].flatMap(({ machine }) => [...machine.feed.histories]),
+    );
+  }
+
+  /** Lets new replicas keep their changes before they apply entries, because the bucket may be watched already. */
+  prepareReplicas(): void {
+    for (const replica of this.#logs.allData()) {
+      if (this.#prepared.has(replica)) continue;
+      this.#prepared.add(replica);
+      const { machine, groupLog, isMember } = replica;
+      // A cluster that is just being formed has no watchers.
+      if (isMember && groupLog.lastIndex() === 0 && machine.slots.size > 0) continue;
+      machine.feed.keepAll();
+      // A watcher may be at the end of the term in which the restored state was stored.
+      noteAppliedTerm(replica);
+    }
   }
 
   ask(
@@ -56,19 +105,19 @@ export class FeedSource {
     this.#waiting.delete(`${from} ${replaces}`);
     const replica = this.#replica(logNumber);
     if (replica === undefined) {
-      answer(refusalOf(number, 'refused'));
+      answer(toRejection(number, 'refused'));
       return;
     }
     const { feed } = replica.machine;
-    feed.keep(bucketId, nowMs);
+    feed.keep(bucketId, nowMs, this.#budget);
     if (number === 0) return;
     if (after === undefined || seeksPresent)
       replica.awaitPresent({
         passed: () => answer(this.#read(logNumber, question)),
-        refused: () => answer(refusalOf(number, 'refused')),
+        refused: () => answer(toRejection(number, 'refused')),
       });
     else if (waitMs > 0 && recordsFrom === undefined && !feed.hasAfter(bucketId, after))
-      this.#waiting.set(`${from} ${number}`, { logNumber, question, answer, untilMs: nowMs + waitMs });
+      this.#waiting.set(`${from} ${number}`, { logNumber, question, answer, sinceMs: nowMs });
     else answer(this.#read(logNumber, question));
   }
 
@@ -79,13 +128,23 @@ export class FeedSource {
 
   #read(logNumber: number, { number, bucketId, after, recordsFrom }: FeedQuestion): FeedAnswer {
     const replica = this.#replica(logNumber);
-    if (replica === undefined) return refusalOf(number, 'refused');
-    const { machine, appliedIndex, groupLog } = replica;
+    if (replica === undefined) return toRejection(number, 'refused');
+    const { machine } = replica;
     const { feed } = machine;
-    if (!feed.knowsTerm) feed.noteTerm(Math.max(0, groupLog.term(appliedIndex)));
-    const read = after === undefined ? feed.end() : feed.read(bucketId, after, LIMITS.maxChangesReadBytes);
-    if (read === 'gone') return refusalOf(number, 'gone');
-    if (read === 'behind') return refusalOf(number, 'refused');
+    noteAppliedTerm(replica);
+    const read =
+      after === undefined
+        ? feed.end()
+        : feed.read(bucketId, after, LIMITS.maxChangesReadBytes, {
+            findValue: createValueFinder(replica, bucketId),
+            takesOmittedValues: this.#level.inUse >= OMITTED_VALUES_LEVEL,
+          });
+    if (read === 'gone') {
+      const gone = toRejection(number, 'gone');
+      const position = feed.findDivergence(after!) ?? gone.position;
+      return { ...gone, position, isComplete: feed.isClearedAfter(bucketId, after!) };
+    }
+    if (read === 'behind') return toRejection(number, 'refused');
     const isComplete = read.position.version === machine.lastChange.version;
     const mayReadRecords = recordsFrom !== undefined && isComplete;
     return {
@@ -115,11 +174,15 @@ export class FeedSource {
   }
 
   tick(nowMs: number): void {
-    for (const [name, waiting] of this.#waiting) if (nowMs >= waiting.untilMs) this.#answer(name, waiting);
-    if (nowMs < this.#nextTidyMs) return;
-    this.#nextTidyMs = nowMs + TIDY_MS;
-    for (const { machine } of this.#logs.allData())
-      if (machine.feed.isKept) machine.feed.endUnused(nowMs - KEPT_MS);
+    for (const [name, waiting] of this.#waiting) {
+      const { logNumber, question, sinceMs } = waiting;
+      const hasMoved = this.#replica(logNumber)?.machine.feed.hasMovedSince(question.after!) !== false;
+      if (nowMs - sinceMs >= (hasMoved ? PROGRESS_MS : question.waitMs)) this.#answer(name, waiting);
+    }
+    if (nowMs < this.#nextAgingMs) return;
+    this.#nextAgingMs = nowMs + AGE_EVERY_MS;
+    for (const { machine, isMember, isReady } of this.#logs.allData())
+      if (machine.feed.isKept && isMember && isReady) machine.feed.age(nowMs - KEPT_MS);
   }
 
   /** Forgets the questions of a reader whose process has ended. */

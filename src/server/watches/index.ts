@@ -5,6 +5,7 @@
 import { decode, encode } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { NodeLevel } from '../../base/node-level.js';
 import { deriveRequestIdBase } from '../../base/request-ids.js';
 import { slotOfToken } from '../../base/slots.js';
 import type { KnownMap } from '../../cluster/known-map.js';
@@ -17,9 +18,15 @@ import type { Pump, TurnParticipant } from '../../replication/pump.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
 import { replicationOf } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
-import { type FeedAnswer, type FeedQuestion, feedAnswer, feedQuestion } from './feed-codec.js';
+import {
+  decodeAnswer,
+  encodeAnswer,
+  type FeedAnswer,
+  type FeedQuestion,
+  feedQuestion,
+} from './feed-codec.js';
 import type { FollowedGroups } from './feed-follower.js';
-import { FeedSource } from './feed-source.js';
+import { FeedSource, toRejection } from './feed-source.js';
 import { PositionTexts } from './position.js';
 import type { Watch } from './watch.js';
 import { WatchedBucket } from './watched-bucket.js';
@@ -28,8 +35,8 @@ import { WatchedBucket } from './watched-bucket.js';
 const KEEP_EVERY_MS = 10_000;
 /** How long a bucket without watchers is still followed, since clients ask again and again. */
 const LINGER_MS = 5000;
-/** An answer that has not come by then is not expected any more. */
-const FORGOTTEN_MS = 10_000;
+/** An answer that has not come by then is not expected any more. One with a large value may take long. */
+const FORGOTTEN_MS = 60_000;
 
 export interface WatchesHost {
   readonly clock: Clock;
@@ -38,6 +45,7 @@ export interface WatchesHost {
   readonly pump: Pump;
   readonly known: KnownMap;
   readonly logs: ReplicatedLogs;
+  readonly level: NodeLevel;
 }
 
 interface Asked {
@@ -72,6 +80,17 @@ class BucketGroups implements FollowedGroups {
   groups(): readonly number[] {
     const { groups = [] } = this.#watches.host.known.current ?? {};
     return groups.flatMap(({ id }) => (id === 0 ? [] : [id]));
+  }
+
+  get nextGroup(): number | undefined {
+    const map = this.#watches.host.known.current;
+    // A store that has had more shards gives their ids to new ones.
+    if (map === undefined || map.shardCounts !== undefined) return undefined;
+    return Math.max(map.arrangement?.nextGroup ?? 0, ...map.groups.map(({ id }) => id + 1));
+  }
+
+  countMembers(group: number): number {
+    return this.#watches.host.known.current?.groups.find(({ id }) => id === group)?.members.length ?? 0;
   }
 
   ownerOf(token: number): number {
@@ -135,7 +154,7 @@ export class Watches implements MessageReceiver, TurnParticipant {
   constructor(host: WatchesHost) {
     this.host = host;
     this.#questions = deriveRequestIdBase(host.peers.boot);
-    this.#source = new FeedSource(host.logs);
+    this.#source = new FeedSource(host.logs, host.level);
     host.pump.invite(this);
   }
 
@@ -176,6 +195,7 @@ export class Watches implements MessageReceiver, TurnParticipant {
       );
       return number;
     }
+    this.#asked.delete(question.replaces);
     if (answered !== undefined)
       this.#asked.set(number, { answered, untilMs: nowMs + question.waitMs + FORGOTTEN_MS });
     peers.sendMessage(node, MESSAGE.changesWanted, logNumber, encode(feedQuestion, { ...question, number }));
@@ -184,16 +204,18 @@ export class Watches implements MessageReceiver, TurnParticipant {
   }
 
   receive(from: NodeId, kind: MessageKind, logNumber: number, body: Buffer): void {
-    const { clock, peers, pump } = this.host;
+    const { clock, peers, pump, level } = this.host;
     if (kind === MESSAGE.changesGiven) {
-      const answer = decode(feedAnswer, body);
+      const answer = decodeAnswer(body);
       const asked = this.#asked.get(answer.number);
       this.#asked.delete(answer.number);
       asked?.answered(answer);
       return;
     }
     this.#source.ask(from, logNumber, decode(feedQuestion, body), clock.monotonicMs(), (answer) => {
-      const bytes = encode(feedAnswer, answer);
+      // Changes must leave room in the queue for the messages of the logs.
+      const isQueueFull = peers.queuedBytes(from) > LIMITS.maxPeerAnswerBytes;
+      const bytes = encodeAnswer(isQueueFull ? toRejection(answer.number, 'refused') : answer, level.inUse);
       if (bytes.length > LIMITS.maxFrameBytes)
         peers.sendLarge(from, MESSAGE.changesGiven, logNumber, [bytes]);
       else peers.sendMessage(from, MESSAGE.changesGiven, logNumber, bytes);
@@ -201,7 +223,9 @@ export class Watches implements MessageReceiver, TurnParticipant {
     });
   }
 
-  beginTurn(): void {}
+  beginTurn(): void {
+    this.#source.prepareReplicas();
+  }
 
   endTurn(): void {
     this.#source.look();

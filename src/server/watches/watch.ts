@@ -7,6 +7,7 @@
  * read already (`#floor`).
  */
 import { LIMITS } from '../../base/limits.js';
+import { TOKEN_END } from '../../base/slots.js';
 import { type Change, sizeOfChange } from '../../store/feed/change-history.js';
 import { FeedFollower, type FeedReader } from './feed-follower.js';
 import {
@@ -40,10 +41,13 @@ export interface GroupEvent extends WatchEvent {
 
 /** Shared, because most watchers have nothing that waits. */
 const NONE: never[] = [];
+const NO_FLOOR: WatchPosition = { groups: [], readTo: TOKEN_END };
 
 export class Watch implements FeedReader {
   /** As a latin-1 string. */
   readonly prefix: string;
+  /** See `FeedReader`. */
+  basis: WatchPosition | undefined;
   readonly #bucket: WatchedBucket;
   readonly #onEvents: () => void;
   #waiting: WatchEvent[] = NONE;
@@ -54,11 +58,16 @@ export class Watch implements FeedReader {
   #isLive = false;
   #joinsAt: WatchPosition | undefined;
   #ahead: GroupEvent[] = NONE;
+  #aheadBytes = 0;
+  #needsValues = true;
   /** What this watcher had read when it joined the others, as far as they have not reached it yet. */
   #floor: WatchPosition | undefined;
   /** The search for what was acknowledged before `seekPresent`: its follower, and its number there. */
   #search: { readonly follower: FeedFollower; readonly number: number } | undefined;
   #failure: Error | undefined;
+  #isClosed = false;
+  /** The watch was closed before its search had ended. */
+  #isSearchLost = false;
 
   /** `onEvents` is called when there is something to take. */
   constructor(bucket: WatchedBucket, prefix: string, onEvents: () => void) {
@@ -66,6 +75,15 @@ export class Watch implements FeedReader {
     this.prefix = prefix;
     this.#onEvents = onEvents;
     this.prepare();
+  }
+
+  /** Accepts puts whose values are omitted (`Change.isValueOmitted`). Other watchers are reset when they meet one. */
+  ignoreValues(): void {
+    this.#needsValues = false;
+  }
+
+  needsValue({ key }: Change): boolean {
+    return this.#needsValues && key.toString('latin1').startsWith(this.prefix);
   }
 
   /** Keeps what others are told from now on. */
@@ -93,6 +111,7 @@ export class Watch implements FeedReader {
 
   /** Gets everything that was acknowledged before now, and then calls `onEvents`, also when there is nothing to take. */
   seekPresent(): void {
+    if (this.#isClosed) return;
     this.#search = undefined;
     this.#bucket.seeking.add(this);
     this.lookForPresent();
@@ -100,7 +119,7 @@ export class Watch implements FeedReader {
 
   /** Everything that was acknowledged before `seekPresent` has been taken or waits. */
   get isPresent(): boolean {
-    return !this.#bucket.seeking.has(this);
+    return !this.#isSearchLost && !this.#bucket.seeking.has(this);
   }
 
   lookForPresent(): void {
@@ -121,8 +140,15 @@ export class Watch implements FeedReader {
   }
 
   close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#isSearchLost = !this.isPresent;
     this.#follower?.close();
     this.#follower = undefined;
+    // The position would skip the events that are dropped here.
+    if (this.#waiting.length > 0) this.#position = undefined;
+    else if (this.#isLive) this.#position = this.position;
+    this.#isLive = false;
     this.#waiting = NONE;
     this.#ahead = NONE;
     this.#bucket.remove(this);
@@ -137,6 +163,7 @@ export class Watch implements FeedReader {
 
   /** Continues here. */
   begin(position: WatchPosition | 'beginning'): void {
+    if (this.#isClosed) return;
     this.#position = position;
     if (position !== 'beginning') this.#add({ kind: 'begun', changes: [], position });
     this.#join();
@@ -173,11 +200,17 @@ export class Watch implements FeedReader {
   }
 
   moved(): void {
-    this.#position = this.#follower?.position ?? this.#position;
+    const before = this.#position;
+    const position = this.#follower?.position;
+    this.#position = position ?? before;
+    // A reader of the present state also depends on the keys that it did not find.
+    if (position !== undefined && (typeof before !== 'object' || before.readTo < TOKEN_END))
+      this.basis = position;
     this.lookForPresent();
-    this.#join();
     // It goes on when the events have been taken, and lets others read meanwhile.
-    if (this.#isLive || this.isFull) this.#rest();
+    if (!this.#join() && !this.isFull) return;
+    this.#rest();
+    if (!this.#isLive && this.#waiting.length === 0) this.#bucket.catchUp(this);
   }
 
   #rest(): void {
@@ -186,13 +219,13 @@ export class Watch implements FeedReader {
     this.#bucket.caughtUp(this);
   }
 
-  /** Gets its events with the others from now on, if it has read as much as they had. */
-  #join(): void {
+  /** Gets its events with the others from now on, if it has read as much as they had. True: it has joined, but may have left again. */
+  #join(): boolean {
     const position = this.#position;
     const present = this.#bucket.position;
-    if (typeof position !== 'object' || present === undefined || this.isFull) return;
+    if (typeof position !== 'object' || present === undefined || this.isFull) return false;
     if (this.#joinsAt === undefined || this.#ahead.length === 0) this.#joinsAt = present;
-    if (!areInSameTerms(position, present) || !hasReached(position, this.#joinsAt)) return;
+    if (!areInSameTerms(position, present) || !hasReached(position, this.#joinsAt)) return false;
     const ahead = this.#ahead;
     this.#isLive = true;
     this.#floor = position;
@@ -201,6 +234,7 @@ export class Watch implements FeedReader {
     this.#bucket.settling.add(this);
     for (const event of ahead) this.offer(event);
     this.lookForPresent();
+    return true;
   }
 
   /** Returns whether the others have reached what this watcher had read when it joined them. */
@@ -218,9 +252,14 @@ export class Watch implements FeedReader {
   offer(event: GroupEvent): void {
     if (this.#isLive) this.#take(event);
     else if (this.#joinsAt !== undefined) {
-      if (this.#ahead === NONE) this.#ahead = [];
+      if (this.#ahead === NONE) {
+        this.#ahead = [];
+        this.#aheadBytes = 0;
+      }
       this.#ahead.push(event);
-      if (this.#ahead.length < LIMITS.maxWaitingEvents) return;
+      for (const change of event.changes) this.#aheadBytes += sizeOfChange(change);
+      if (this.#ahead.length < LIMITS.maxWaitingEvents && this.#aheadBytes < LIMITS.maxChangeHistoryBytes)
+        return;
       this.#ahead = NONE;
       this.#joinsAt = event.position;
     }
@@ -235,6 +274,11 @@ export class Watch implements FeedReader {
     if (floor !== undefined) {
       this.#floor = leftOf(floor, event.position);
       if (event.version <= versionIn(floor, event.group)) return;
+    }
+    if (this.#needsValues && event.changes.some(({ isValueOmitted }) => isValueOmitted)) {
+      // Another member may still have the value.
+      this.#leaveAt(positionBefore(event, this.#floor ?? NO_FLOOR));
+      return;
     }
     const position = this.#above(event.position)!;
     this.#add(position === event.position ? event : { ...event, position });
@@ -266,6 +310,7 @@ export class Watch implements FeedReader {
   #add(event: WatchEvent): void {
     if (this.#waiting === NONE) this.#waiting = [];
     this.#waiting.push(event);
+    this.basis = event.position;
     for (const change of event.changes) this.#waitingBytes += sizeOfChange(change);
     if (this.#waiting.length === 1) this.#onEvents();
   }

@@ -20,6 +20,8 @@ import { type GroupEvent, Watch } from './watch.js';
 
 /** There may be a million watchers. */
 const SETTLE_EVERY_MS = 500;
+/** How long a watcher waits for the cluster map that its position comes from. After that it begins again. */
+const NEWER_MAP_MS = 10_000;
 
 /** Finds out where watchers begin that want to know what changes from now on: all those of one turn together. */
 class Beginning implements FeedReader {
@@ -66,6 +68,8 @@ export class WatchedBucket implements FeedReader {
   /** Watchers that wait for their turn to catch up. */
   readonly #line = new Set<Watch>();
   readonly #beginnings = new Set<Beginning>();
+  /** Watchers whose positions name groups that this node does not know yet. */
+  readonly #early = new Map<Watch, { readonly position: WatchPosition; readonly untilMs: number }>();
   #nextSettlingMs = 0;
   /** Takes watchers until the end of this turn. */
   #next: Beginning | undefined;
@@ -85,8 +89,24 @@ export class WatchedBucket implements FeedReader {
     this.count++;
     this.#watches.add(watch);
     if (position === undefined) this.#beginNow(watch);
-    else watch.begin(position === 'beginning' ? position : this.#passQuietTime(position));
+    else if (position === 'beginning') watch.begin(position);
+    else if (this.#knowsGroups(position)) watch.begin(this.#passQuietTime(position));
+    else this.#early.set(watch, { position, untilMs: this.groups.nowMs + NEWER_MAP_MS });
     return watch;
+  }
+
+  #knowsGroups({ groups }: WatchPosition): boolean {
+    const { nextGroup } = this.groups;
+    return nextGroup === undefined || groups.every(({ group }) => group < nextGroup);
+  }
+
+  #beginEarlyWatches(): void {
+    for (const [watch, { position, untilMs }] of this.#early) {
+      const isKnown = this.#knowsGroups(position);
+      if (!isKnown && this.groups.nowMs < untilMs) continue;
+      this.#early.delete(watch);
+      watch.begin(isKnown ? position : 'beginning');
+    }
   }
 
   /**
@@ -134,6 +154,7 @@ export class WatchedBucket implements FeedReader {
   remove(watch: Watch): void {
     this.#watches.delete(watch);
     this.#line.delete(watch);
+    this.#early.delete(watch);
     this.settling.delete(watch);
     this.seeking.delete(watch);
     this.caughtUp(watch);
@@ -152,12 +173,16 @@ export class WatchedBucket implements FeedReader {
   }
 
   get position(): WatchPosition | undefined {
+    this.#notePosition();
+    return this.#position;
+  }
+
+  #notePosition(): void {
     const position = this.#hasMoved ? this.#follower.position : undefined;
     if (position !== undefined) {
       this.#position = position;
       this.#hasMoved = false;
     }
-    return this.#position;
   }
 
   /** Reads for all watchers that have caught up. */
@@ -166,12 +191,16 @@ export class WatchedBucket implements FeedReader {
   }
 
   get isAtRest(): boolean {
-    const waits = this.#catchingUp.size > 0 || this.#beginnings.size > 0 || this.seeking.size > 0;
+    const waits =
+      this.#catchingUp.size > 0 || this.#beginnings.size > 0 || this.seeking.size + this.#early.size > 0;
     return this.#follower.isAtRest && !waits;
   }
 
   tick(): void {
+    // If the follower loses its position, the watchers continue from here.
+    this.#notePosition();
     this.#follower.tick();
+    this.#beginEarlyWatches();
     for (const beginning of this.#beginnings) this.#tick(beginning);
     for (const watch of this.#catchingUp) watch.tick();
     for (const watch of this.seeking) watch.lookForPresent();

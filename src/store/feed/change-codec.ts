@@ -1,12 +1,12 @@
 /** The bytes of changes, in messages between nodes and in histories on disk. */
 import { buffer, type Codec, oneOf, record, varint } from '../../base/codec.js';
 import type { Adoption } from './change-feed.js';
-import { CHANGE_TYPES, type Change } from './change-history.js';
+import { CHANGE_TYPES, type Change, omitValue } from './change-history.js';
 
 /** Bytes of their own, because they may wait for a watcher longer than the message is kept. */
 const kept: Codec<Buffer> = { ...buffer, read: (reader) => Buffer.from(reader.bytes()) };
 
-export const change: Codec<Change> = record({
+export const change: Codec<Change> = record<Omit<Change, 'isValueOmitted'>>({
   type: oneOf(CHANGE_TYPES),
   token: varint,
   key: kept,
@@ -17,3 +17,21 @@ export const change: Codec<Change> = record({
 });
 
 export const adoption: Codec<Adoption> = record({ version: varint, giver: varint, givenVersion: varint });
+
+/** The level from which changes can be sent and stored without their values. */
+export const OMITTED_VALUES_LEVEL = 2;
+
+/** Returns the indexes of such changes, or undefined when there are none. */
+export function listOmitted(changes: readonly Change[]): readonly number[] | undefined {
+  if (!changes.some(({ isValueOmitted }) => isValueOmitted)) return undefined;
+  return changes.flatMap(({ isValueOmitted }, index) => (isValueOmitted === true ? [index] : []));
+}
+
+export function markOmitted(
+  changes: readonly Change[],
+  indexes: readonly number[] | undefined,
+): readonly Change[] {
+  if (indexes === undefined) return changes;
+  const marked = new Set(indexes);
+  return changes.map((each, index) => (marked.has(index) ? omitValue(each) : each));
+}

@@ -9,16 +9,23 @@
  * When slots come from another group, their changes continue here (`Adoption`). A reader of both groups first reads the other one up
  * to the named version.
  *
+ * A replica that has just got its state does not know yet which buckets are watched, so for a while it keeps the changes of all of them
+ * (`keepAll`). Members can therefore be restarted or replaced in quick succession.
+ *
  * Invariants:
  * - a history has all changes above its `since`. A replica that skips a command, because the slot is missing here or already
  *   reflects it, begins its histories again;
- * - all histories in memory together have at most `LIMITS.maxChangeHistoryBytes`.
+ * - the histories in memory share `LIMITS.maxChangeHistoryBytes`, and exceed it only within the node's `HistoryBudget`.
  */
 import { crc32 } from 'node:zlib';
+import { isOfElements } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
 import { RecordDamaged } from '../../engine/damage.js';
+import { piecesIn } from '../collections/stored-value.js';
 import type { BucketDescription } from '../types.js';
-import { type Change, ChangeHistory } from './change-history.js';
+import { type Change, ChangeHistory, type HistoryPart, omitValue, sizeOfChange } from './change-history.js';
+import type { HistoryBudget } from './history-budget.js';
+import { type FindValue, fillValues } from './large-values.js';
 import type { StoredHistories } from './stored-histories.js';
 import type { StoredHistory } from './stored-history.js';
 
@@ -46,6 +53,12 @@ export interface ChangesRead {
 /** `behind`: this replica has not applied the entry yet. `gone`: it does not have all changes after the position. */
 export type Unreadable = 'behind' | 'gone';
 
+interface ReadOptions {
+  readonly findValue?: FindValue;
+  /** The reader takes changes without their values. Default: such changes count as gone. */
+  readonly takesOmittedValues?: boolean;
+}
+
 export interface Term {
   readonly term: number;
   /** The version that the log had reached before. */
@@ -67,6 +80,12 @@ export interface KeyListener {
 
 const MOST_TERMS = 1024;
 const MOST_ADOPTIONS = 1024;
+/** Calls of `age` for which `keepAll` holds. Nodes with watchers ask all members several times within that time. */
+const KEEP_ALL_SECONDS = 30;
+
+function isWhole({ changes }: HistoryPart): boolean {
+  return !changes.some(({ isValueOmitted }) => isValueOmitted);
+}
 
 export class ChangeFeed {
   /** False: there is no history, so changes need not be noted. */
@@ -83,6 +102,9 @@ export class ChangeFeed {
   #adoptions: Adoption[] = [];
   /** Later adoptions are known. */
   #adoptionsSince = 0;
+  /** Present while all buckets are kept. A bucket without a history has had no change above `since`. */
+  #all: { since: number; secondsLeft: number } | undefined;
+  #budget: HistoryBudget | undefined;
 
   /** `reached`: the version that the log has reached. All versions in later entries are above it. */
   constructor(reached: () => number, disk?: HistoryPlace) {
@@ -104,44 +126,83 @@ export class ChangeFeed {
 
   /** Returns whether the changes of this bucket are noted. */
   keeps(bucketId: number): boolean {
+    if (this.#all !== undefined) return !isOfElements(bucketId);
     return this.#histories.has(bucketId) || this.#stored.has(bucketId);
   }
 
   /** Takes ownership of a change. `readValue` returns the value of a put as watchers see it. */
   note(bucketId: number, change: Change, readValue = () => change.value): void {
-    const history = this.#histories.get(bucketId);
+    const history = this.#findHistory(bucketId);
     const stored = this.#stored.get(bucketId);
     // Commands of earlier entries may be carried out late, in slots that were missing.
     const isWatched = history !== undefined && change.version > history.since;
     const isStored = stored !== undefined && change.version > stored.since;
     if (!isWatched && !isStored) return;
-    let shown = change;
-    try {
-      if (change.type === 'put') shown = { ...change, value: readValue() };
-    } catch (error) {
-      if (!(error instanceof RecordDamaged)) throw error;
-      // The outcome of a command must not depend on watchers, so only the history pays for a damaged chunk.
-      this.cleared(bucketId);
-      return;
+    const shown = this.#withValue(change, readValue, isStored || history?.usedAtMs !== undefined);
+    if (isWatched) {
+      history.add(shown);
+      this.#budget?.noteGrowth(sizeOfChange(shown));
     }
-    if (isWatched) history.add(shown, this.#shareBytes);
-    if (isStored) stored.add(shown);
+    if (!isStored) return;
+    if (shown.isValueOmitted !== true || stored.takesOmittedValues) stored.add(shown);
+    else stored.restart(this.#reached());
   }
 
-  get #shareBytes(): number {
-    return LIMITS.maxChangeHistoryBytes / this.#histories.size;
+  #withValue(change: Change, readValue: () => Buffer, isWanted: boolean): Change {
+    if (change.type !== 'put') return change;
+    // Chunks are not joined for a bucket without a known watcher.
+    if (!isWanted && piecesIn(change.value) !== undefined) return omitValue(change);
+    try {
+      return { ...change, value: readValue() };
+    } catch (error) {
+      // The outcome of a command must not depend on watchers, so a damaged chunk only costs them the value.
+      if (error instanceof RecordDamaged) return omitValue(change);
+      throw error;
+    }
+  }
+
+  #findHistory(bucketId: number): ChangeHistory | undefined {
+    const history = this.#histories.get(bucketId);
+    if (history !== undefined || this.#all === undefined || isOfElements(bucketId)) return history;
+    return this.#beginHistory(bucketId, this.#all.since);
+  }
+
+  #beginHistory(bucketId: number, since: number): ChangeHistory {
+    const history = new ChangeHistory(since);
+    this.#histories.set(bucketId, history);
+    this.#shareMemory();
+    return history;
+  }
+
+  #shareMemory(): void {
+    for (const history of this.#histories.values())
+      history.limitTo(LIMITS.maxChangeHistoryBytes / this.#histories.size);
+    this.#noteKept();
+  }
+
+  get histories(): Iterable<ChangeHistory> {
+    return this.#histories.values();
   }
 
   /** Many keys were removed at once: readers begin again. */
   cleared(bucketId: number): void {
     this.listener?.allChanged();
-    this.#histories.get(bucketId)?.restart(this.#reached());
     this.#stored.get(bucketId)?.restart(this.#reached());
+    const history = this.#findHistory(bucketId);
+    if (history === undefined) return;
+    history.restart(this.#reached());
+    history.clearedAt = this.#reached();
+  }
+
+  /** Returns whether the bucket was emptied after the position, so that no replica can continue from it. */
+  isClearedAfter(bucketId: number, { version }: LogPosition): boolean {
+    return (this.#histories.get(bucketId)?.clearedAt ?? 0) > version;
   }
 
   /** This replica has skipped a command or a part of it. */
   missed(): void {
     if (!this.isKept) return;
+    if (this.#all !== undefined) this.#all.since = this.#reached();
     for (const history of this.#histories.values()) history.restart(this.#reached());
     for (const history of this.#stored.values()) history.restart(this.#reached());
   }
@@ -163,29 +224,37 @@ export class ChangeFeed {
     this.#adoptionsSince = this.#reached();
     this.listener?.allChanged();
     this.missed();
+    this.keepAll();
   }
 
-  /** Keeps the history of a bucket, and begins it if there is none. */
-  keep(bucketId: number, nowMs: number): void {
-    let history = this.#histories.get(bucketId);
-    if (history === undefined) {
-      history = new ChangeHistory(this.#reached());
-      this.#histories.set(bucketId, history);
-      this.isKept = true;
-      for (const other of this.#histories.values()) other.trim(this.#shareBytes);
-    }
+  /** Keeps the history of a bucket, and begins it if there is none. With a budget it may exceed its limit for recent changes. */
+  keep(bucketId: number, nowMs: number, budget?: HistoryBudget): void {
+    const history = this.#findHistory(bucketId) ?? this.#beginHistory(bucketId, this.#reached());
     history.usedAtMs = nowMs;
+    if (budget === undefined) return;
+    this.#budget = budget;
+    history.retainAbove(this.#reached());
   }
 
-  /** Ends histories that were not asked for since then. */
-  endUnused(sinceMs: number): void {
-    for (const [bucketId, { usedAtMs }] of this.#histories)
-      if (usedAtMs < sinceMs) this.#histories.delete(bucketId);
+  /** Keeps the changes of all buckets from now on, for a while. */
+  keepAll(): void {
+    this.#all = { since: this.#reached(), secondsLeft: KEEP_ALL_SECONDS };
     this.#noteKept();
   }
 
+  /** Called every second. Ends the histories that were not asked for since `usedSinceMs`. */
+  age(usedSinceMs: number): void {
+    if (this.#all !== undefined && --this.#all.secondsLeft === 0) this.#all = undefined;
+    for (const [bucketId, history] of this.#histories) {
+      const isUsed = history.usedAtMs !== undefined && history.usedAtMs >= usedSinceMs;
+      if (isUsed || this.#all !== undefined) history.age(this.#reached());
+      else this.#histories.delete(bucketId);
+    }
+    this.#shareMemory();
+  }
+
   #noteKept(): void {
-    this.isKept = this.#histories.size + this.#stored.size > 0;
+    this.isKept = this.#all !== undefined || this.#histories.size + this.#stored.size > 0;
   }
 
   /** Keeps the history of a bucket on disk if its description says so. */
@@ -260,20 +329,43 @@ export class ChangeFeed {
     );
   }
 
-  read(bucketId: number, { term, version }: LogPosition, maxBytes: number): ChangesRead | Unreadable {
+  /** Returns whether the log has gone on since the position, with or without changes. */
+  hasMovedSince({ term, version }: LogPosition): boolean {
+    return this.#term > term || this.#reached() > version;
+  }
+
+  /** Returns the end of the position's term if the position lies beyond it: a new primary lacks the entries in between. */
+  findDivergence({ term, version }: LogPosition): LogPosition | undefined {
+    const at = this.#terms.findIndex((known) => known.term === term);
+    const end = at < 0 ? undefined : this.#terms[at + 1]?.from;
+    return end !== undefined && version > end ? { term, version: end } : undefined;
+  }
+
+  read(
+    bucketId: number,
+    { term, version }: LogPosition,
+    maxBytes: number,
+    { findValue, takesOmittedValues = false }: ReadOptions = {},
+  ): ChangesRead | Unreadable {
     const reached = this.#reached();
     let at = this.#terms.findIndex((known) => known.term === term);
     if (at < 0) return term > this.#term ? 'behind' : 'gone';
     const endOf = (index: number): number => this.#terms[index + 1]?.from ?? reached;
     if (version > endOf(at)) return at === this.#terms.length - 1 ? 'behind' : 'gone';
     const since = Math.max(this.#adoptionsSince, this.#terms[at]!.from);
-    const history = [this.#histories.get(bucketId), this.#stored.get(bucketId)].find(
-      (each) => each !== undefined && version >= each.since,
-    );
-    if (history === undefined || version < since) return 'gone';
+    if (version < since) return 'gone';
     while (version === endOf(at) && at < this.#terms.length - 1) at++;
-    const part = history.between(version, endOf(at), maxBytes);
-    if (part === undefined) return 'gone';
+    const inMemory = this.#histories.get(bucketId);
+    if (this.#budget !== undefined && inMemory !== undefined && version >= inMemory.since)
+      inMemory.retainAbove(version);
+    let part: HistoryPart | undefined;
+    // The disk may have a value that is no longer in memory.
+    for (const history of [inMemory, this.#stored.get(bucketId)]) {
+      if (history === undefined || version < history.since || (part !== undefined && isWhole(part))) continue;
+      const found = history.between(version, endOf(at), maxBytes);
+      if (found !== undefined) part = fillValues(found, maxBytes, findValue);
+    }
+    if (part === undefined || (!takesOmittedValues && !isWhole(part))) return 'gone';
     const { changes, isAll } = part;
     const through = isAll ? endOf(at) : changes.at(-1)!.version;
     return {

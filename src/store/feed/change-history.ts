@@ -1,10 +1,16 @@
 /**
  * The latest changes of one bucket in one group, in the order of the group's log, bounded in bytes.
  *
+ * Large values are counted apart and are dropped without their changes, so they never push out the changes of other keys. Changes
+ * and values that a reader may still need can exceed the limit (`history-budget.ts`).
+ *
  * Invariants:
  * - the history has every change whose version is above `since`;
  * - versions ascend. All changes of one command or transaction have the same version, and are dropped together.
  */
+import { LIMITS } from '../../base/limits.js';
+import { HISTORY_LIMITS } from './history-limits.js';
+
 export const CHANGE_TYPES = ['put', 'delete', 'expire', 'evict'] as const;
 
 export type ChangeType = (typeof CHANGE_TYPES)[number];
@@ -21,6 +27,8 @@ export interface Change {
   readonly expiresAtMs: number;
   /** The command that has made the change; 0: unknown, because this is the present state. */
   readonly commandId: number;
+  /** The value of this put was too large to keep, and `value` is empty. */
+  readonly isValueOmitted?: boolean;
 }
 
 export interface HistoryPart {
@@ -31,44 +39,145 @@ export interface HistoryPart {
 
 /** Memory for a change besides its key and value. */
 const OVERHEAD_BYTES = 200;
-/** The front of the list is cut off once it has this many dropped changes, so that each change costs the same. */
+/** The front of the list is cut off once it has this many dropped changes, and they are half of it. */
 const COMPACTED_LENGTH = 1024;
+/** How many calls of `age` a change, or a large value, survives beyond the limit after it was added or read. */
+const CHANGE_GRACE = 5;
+const VALUE_GRACE = 30;
+const NO_BYTES = Buffer.alloc(0);
+/** Replaces dropped changes until the list is cut, so that their memory is free at once. */
+const DROPPED: Change = {
+  type: 'delete',
+  token: 0,
+  key: NO_BYTES,
+  value: NO_BYTES,
+  version: 0,
+  expiresAtMs: 0,
+  commandId: 0,
+};
 
 export function sizeOfChange({ key, value }: Change): number {
   return key.length + value.length + OVERHEAD_BYTES;
 }
 
+export function hasLargeValue({ value }: Change): boolean {
+  return value.length > HISTORY_LIMITS.maxSmallValueBytes;
+}
+
+export function omitValue(change: Change): Change {
+  return { ...change, value: NO_BYTES, isValueOmitted: true };
+}
+
+/** Within one version only the last change of a key counts: no client has seen the others. */
+export function keepLastPerKey(changes: readonly Change[]): readonly Change[] {
+  if (changes.length < 2) return changes;
+  return [...new Map(changes.map((change) => [change.key.toString('latin1'), change])).values()];
+}
+
 export class ChangeHistory {
   since: number;
-  sizeBytes = 0;
-  /** When the history was last asked for. */
-  usedAtMs = 0;
+  /** The version of the last command that emptied the bucket. */
+  clearedAt = 0;
+  /** When the history was last asked for; undefined: never. */
+  usedAtMs: number | undefined;
+  /** The limit for the changes, and separately for their large values. */
+  #maxBytes: number = LIMITS.maxChangeHistoryBytes;
+  #changeBytes = 0;
+  #valueBytes = 0;
   #changes: Change[] = [];
   /** Position of the oldest change. Those before it are dropped. */
   #first = 0;
+  /** No change before this position has a large value. */
+  #firstValue = 0;
+  /** For each interval between calls of `age`, the newest first: readers may need the changes above this version. */
+  readonly #needed: number[] = [];
+  #changesNeededAbove = Number.POSITIVE_INFINITY;
+  #valuesNeededAbove = Number.POSITIVE_INFINITY;
 
   constructor(since: number) {
     this.since = since;
   }
 
-  add(change: Change, maxBytes: number): void {
-    this.#changes.push(change);
-    this.sizeBytes += sizeOfChange(change);
-    this.trim(maxBytes);
+  get excessChangeBytes(): number {
+    return Math.max(0, this.#changeBytes - this.#maxBytes);
   }
 
-  trim(maxBytes: number): void {
-    while (this.sizeBytes > maxBytes) this.#dropOldest();
+  get excessValueBytes(): number {
+    return Math.max(0, this.#valueBytes - this.#maxBytes);
+  }
+
+  add(change: Change): void {
+    this.#changes.push(change);
+    const valueBytes = hasLargeValue(change) ? change.value.length : 0;
+    this.#valueBytes += valueBytes;
+    this.#changeBytes += sizeOfChange(change) - valueBytes;
+    this.#trim();
+  }
+
+  limitTo(maxBytes: number): void {
+    this.#maxBytes = maxBytes;
+    this.#trim();
+  }
+
+  /** Lets the changes above this version exceed the limit for a while. */
+  retainAbove(version: number): void {
+    this.#needed[0] = Math.min(version, this.#needed[0] ?? version);
+    this.#changesNeededAbove = Math.min(version, this.#changesNeededAbove);
+    this.#valuesNeededAbove = Math.min(version, this.#valuesNeededAbove);
+  }
+
+  /** Called every second after the first `retainAbove`, with the version that the log has reached. */
+  age(reached: number): void {
+    if (this.#needed.length === 0) return;
+    if (this.#needed.unshift(reached) > VALUE_GRACE) this.#needed.pop();
+    this.#changesNeededAbove = Math.min(...this.#needed.slice(0, CHANGE_GRACE));
+    this.#valuesNeededAbove = Math.min(...this.#needed);
+    this.#trim();
+  }
+
+  #trim(): void {
+    while (this.excessValueBytes > 0 && this.#findOldestValue().version <= this.#valuesNeededAbove)
+      this.#dropOldestValue();
+    while (this.excessChangeBytes > 0 && this.#changes[this.#first]!.version <= this.#changesNeededAbove)
+      this.#dropOldest();
+  }
+
+  /** Frees about this much of the excess, whether readers need it or not. Returns by how much the excess has fallen. */
+  release(bytes: number): number {
+    const measure = (): number => this.excessChangeBytes + this.excessValueBytes;
+    const before = measure();
+    if (this.excessValueBytes > 0) this.#dropOldestValue();
+    else while (this.excessChangeBytes > 0 && before - measure() < bytes) this.#dropOldest();
+    return before - measure();
+  }
+
+  /** There must be a change with a large value. */
+  #findOldestValue(): Change {
+    while (!hasLargeValue(this.#changes[this.#firstValue]!)) this.#firstValue++;
+    return this.#changes[this.#firstValue]!;
+  }
+
+  #dropOldestValue(): void {
+    const change = this.#findOldestValue();
+    this.#valueBytes -= change.value.length;
+    this.#changes[this.#firstValue] = omitValue(change);
   }
 
   #dropOldest(): void {
     const changes = this.#changes;
     const { version } = changes[this.#first]!;
-    for (; changes[this.#first]?.version === version; this.#first++)
-      this.sizeBytes -= sizeOfChange(changes[this.#first]!);
+    for (; changes[this.#first]?.version === version; this.#first++) {
+      const change = changes[this.#first]!;
+      const valueBytes = hasLargeValue(change) ? change.value.length : 0;
+      this.#valueBytes -= valueBytes;
+      this.#changeBytes -= sizeOfChange(change) - valueBytes;
+      changes[this.#first] = DROPPED;
+    }
     this.since = version;
-    if (this.#first < COMPACTED_LENGTH && this.#first < changes.length) return;
+    const isDue = this.#first >= Math.max(COMPACTED_LENGTH, changes.length / 2);
+    if (!isDue && this.#first < changes.length) return;
     this.#changes = changes.slice(this.#first);
+    this.#firstValue = Math.max(0, this.#firstValue - this.#first);
     this.#first = 0;
   }
 
@@ -76,7 +185,9 @@ export class ChangeHistory {
   restart(version: number): void {
     this.#changes = [];
     this.#first = 0;
-    this.sizeBytes = 0;
+    this.#firstValue = 0;
+    this.#changeBytes = 0;
+    this.#valueBytes = 0;
     this.since = version;
   }
 

@@ -3,6 +3,7 @@
  * group keep theirs, so a watcher can go on at any of them.
  */
 import { QuoinError } from '../../base/errors.js';
+import { FIRST_LEVEL } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { Clock, Disk } from '../../env/env.js';
@@ -37,6 +38,7 @@ export class StoredHistories {
   readonly #options: StoredHistoriesOptions;
   readonly #open = new Map<string, OpenHistory>();
   #groupCount = 1;
+  #level = FIRST_LEVEL;
   #tidyAtMs: number | undefined;
 
   constructor(options: StoredHistoriesOptions) {
@@ -44,8 +46,10 @@ export class StoredHistories {
     this.#tidyAtMs = options.clock.monotonicMs() + TIDY_AFTER_MS;
   }
 
-  /** Takes the number of groups that share the room of a bucket. */
-  follow({ groups }: { readonly groups: readonly { readonly id: number }[] }): void {
+  /** Takes the number of groups that share the room of a bucket, and the level of the cluster. */
+  follow(map: { readonly groups: readonly { readonly id: number }[]; readonly level?: number }): void {
+    const { groups, level = FIRST_LEVEL } = map;
+    this.#level = level;
     this.#groupCount = Math.max(1, groups.filter(({ id }) => id !== 0).length);
   }
 
@@ -57,7 +61,7 @@ export class StoredHistories {
     if (open === undefined) {
       const log = this.#openLog(name, maxBytes);
       if (log === undefined) return undefined;
-      open = { log, history: new StoredHistory(log, maxBytes) };
+      open = { log, history: new StoredHistory(log, maxBytes, () => this.#level) };
       this.#open.set(name, open);
     }
     open.history.maxBytes = maxBytes;

@@ -9,16 +9,18 @@
  * Invariants:
  * - the history has every change whose version is above `since`, once;
  * - all changes of one version are in one entry;
+ * - from level 2 on, a large value that would push out most other changes or overrun the disk is left out of its change;
  * - whatever fails or is damaged here costs history, and never data.
  */
 import { ByteReader, DecodeError } from '../../base/bytes.js';
-import { type Codec, encode, listOf, optional, record, u32, varint } from '../../base/codec.js';
+import { type Codec, encode, fromLevel, listOf, optional, record, u32, varint } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { GroupLog, WriteAheadLog } from '../../log/types.js';
-import { adoption, change } from './change-codec.js';
+import { adoption, change, listOmitted, markOmitted, OMITTED_VALUES_LEVEL } from './change-codec.js';
 import type { Adoption, Term } from './change-feed.js';
-import { type Change, type HistoryPart, sizeOfChange } from './change-history.js';
+import { type Change, type HistoryPart, hasLargeValue, omitValue, sizeOfChange } from './change-history.js';
+import { HISTORY_LIMITS } from './history-limits.js';
 
 /** What a feed knows besides the changes, when a state is stored. */
 export interface HistoryMark {
@@ -33,6 +35,7 @@ export interface HistoryMark {
 interface HistoryEntry {
   readonly mark: HistoryMark | undefined;
   readonly changes: readonly Change[];
+  readonly omitted: readonly number[] | undefined;
 }
 
 const historyMark = optional(
@@ -44,7 +47,11 @@ const historyMark = optional(
     adoptionsSince: varint,
   }),
 );
-const historyEntry = record<HistoryEntry>({ mark: historyMark, changes: listOf(change) });
+const historyEntry = record<HistoryEntry>({
+  mark: historyMark,
+  changes: listOf(change),
+  omitted: fromLevel(2, listOf(varint)),
+});
 
 /** The number of the only group in the log. */
 const GROUP = 1;
@@ -56,6 +63,7 @@ export class StoredHistory {
   maxBytes: number;
   readonly #log: WriteAheadLog;
   readonly #entries: GroupLog;
+  readonly #level: () => number;
   /** Changes for the next entry. */
   #gathered: Change[] = [];
   #gatheredBytes = 0;
@@ -66,8 +74,9 @@ export class StoredHistory {
   /** The disk is too slow or full, so changes are missing. The history begins again with a mark. */
   #isBehind = false;
 
-  constructor(log: WriteAheadLog, maxBytes: number) {
+  constructor(log: WriteAheadLog, maxBytes: number, level: () => number) {
     this.#log = log;
+    this.#level = level;
     this.#entries = log.group(GROUP);
     this.maxBytes = maxBytes;
   }
@@ -81,8 +90,21 @@ export class StoredHistory {
   add(change: Change): void {
     if (this.#gatheredBytes >= ENTRY_BYTES && this.#gathered.at(-1)!.version !== change.version)
       this.#write(undefined);
-    this.#gathered.push(change);
-    this.#gatheredBytes += sizeOfChange(change);
+    const kept = this.#mustOmitValue(change) ? omitValue(change) : change;
+    this.#gathered.push(kept);
+    this.#gatheredBytes += sizeOfChange(kept);
+  }
+
+  #mustOmitValue(change: Change): boolean {
+    if (!hasLargeValue(change) || !this.takesOmittedValues) return false;
+    const { length } = change.value;
+    const waitingBytes = this.#unwrittenBytes + this.#gatheredBytes + length;
+    return length > this.maxBytes / 2 || waitingBytes > HISTORY_LIMITS.maxUnwrittenValueBytes;
+  }
+
+  /** Returns whether `add` takes a change without its value. */
+  get takesOmittedValues(): boolean {
+    return this.#level() >= OMITTED_VALUES_LEVEL;
   }
 
   /** Forgets all changes up to this version. */
@@ -141,7 +163,7 @@ export class StoredHistory {
         this.#log.compact(GROUP, index);
         return undefined;
       }
-      for (const change of entry.changes) {
+      for (const change of markOmitted(entry.changes, entry.omitted)) {
         if (change.version <= version) continue;
         if (change.version > through) return { changes, isAll: true };
         if (sizeBytes > maxBytes && change.version !== changes.at(-1)!.version)
@@ -183,7 +205,7 @@ export class StoredHistory {
     this.#gathered = [];
     this.#gatheredBytes = 0;
     this.#beginAgain();
-    const payload = encode(historyEntry, { mark, changes });
+    const payload = encode(historyEntry, { mark, changes, omitted: listOmitted(changes) }, this.#level());
     const index = this.#entries.lastIndex() + 1;
     this.#log.append(GROUP, [{ index, term: version, payload }]);
     const dropped = this.#log.startOfLast(GROUP, index, Number.POSITIVE_INFINITY, this.maxBytes);
@@ -200,7 +222,8 @@ export class StoredHistory {
 
   #commit(sizeBytes: number): void {
     this.#unwrittenBytes += sizeBytes;
-    if (this.#unwrittenBytes > LIMITS.maxUnwrittenHistoryBytes) this.#isBehind = true;
+    if (this.#unwrittenBytes > LIMITS.maxUnwrittenHistoryBytes + HISTORY_LIMITS.maxUnwrittenValueBytes)
+      this.#isBehind = true;
     this.#log.commit(() => {
       this.#unwrittenBytes -= sizeBytes;
     });

@@ -60,8 +60,8 @@ async function* serverSentEvents(stream: EventStream): AsyncGenerator<string, vo
         yield `id: ${position}\n${data.join('')}\n`;
       }
       const { position } = stream;
-      if (events.length === 0 && !stream.isClosed)
-        yield position === undefined ? ': waiting\n\n' : `id: ${position}\n\n`;
+      // A stream that the server closes ends with its position, so that the client continues from a recent one.
+      if (events.length === 0) yield position === undefined ? ': waiting\n\n' : `id: ${position}\n\n`;
     }
   } finally {
     stream.close();

@@ -153,8 +153,8 @@ export class ClientTracking implements KeyHolder {
     return false;
   }
 
-  recognizes(bucketId: number, key: string, { type, value }: Change): boolean {
-    if (type !== 'put') return false;
+  recognizes(bucketId: number, key: string, { type, value, isValueOmitted }: Change): boolean {
+    if (type !== 'put' || isValueOmitted === true) return false;
     const index = this.#ownWrites.findIndex(
       (own) => own.key === key && own.bucketId === bucketId && own.value.equals(value),
     );

@@ -53,11 +53,13 @@ export class TrackedBucket {
   }
 
   #open(): Watch {
-    return this.#node.watch(this.#bucket, Buffer.alloc(0), undefined, () => {
+    const watch = this.#node.watch(this.#bucket, Buffer.alloc(0), undefined, () => {
       if (this.#isTaking) return;
       this.#isTaking = true;
       queueMicrotask(() => this.#take());
     });
+    watch.ignoreValues();
+    return watch;
   }
 
   get keyCount(): number {

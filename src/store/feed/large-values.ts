@@ -1,0 +1,36 @@
+/** Prepares changes with large values for a reader: omitted values are looked up again, and the size of the reply is bounded. */
+import { LIMITS } from '../../base/limits.js';
+import {
+  type Change,
+  type HistoryPart,
+  hasLargeValue,
+  keepLastPerKey,
+  omitValue,
+  sizeOfChange,
+} from './change-history.js';
+
+/** Returns the value of a put if the key still has its version. */
+export type FindValue = (change: Change) => Buffer | undefined;
+
+/** The result may end earlier than `part`, but never within a version. */
+export function fillValues(part: HistoryPart, maxBytes: number, findValue?: FindValue): HistoryPart {
+  const { changes } = part;
+  if (!changes.some((change) => change.isValueOmitted === true || hasLargeValue(change))) return part;
+  const filled: Change[] = [];
+  let sizeBytes = 0;
+  let end = 0;
+  while (end < changes.length && sizeBytes <= maxBytes) {
+    const first = end;
+    while (changes[end]?.version === changes[first]!.version) end++;
+    for (let change of keepLastPerKey(changes.slice(first, end))) {
+      const value = change.isValueOmitted === true ? findValue?.(change) : undefined;
+      if (value !== undefined) change = { ...change, value, isValueOmitted: false };
+      // One transaction can copy a large value many times, and a message between nodes has a limit.
+      if (hasLargeValue(change) && sizeBytes + change.value.length > LIMITS.maxPeerAnswerBytes)
+        change = omitValue(change);
+      filled.push(change);
+      sizeBytes += sizeOfChange(change);
+    }
+  }
+  return { changes: filled, isAll: part.isAll && end === changes.length };
+}
