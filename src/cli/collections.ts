@@ -12,7 +12,7 @@ import {
   type Pair,
   readElementPage,
 } from '../api/element-pages.js';
-import { type ErrorCode, QuoinError } from '../base/errors.js';
+import { asError, type ErrorCode, QuoinError } from '../base/errors.js';
 import { visibleLine } from '../base/visible-text.js';
 import type { Output } from './io.js';
 import type { KeyStore } from './key-store.js';
@@ -61,12 +61,12 @@ async function openAs(store: KeyStore, key: Buffer, type: CollectionType): Promi
 
 /** Tries each type instead of sending TYPE, so the user needs only the right to the command that reads this collection. */
 export async function openCollection(store: KeyStore, key: Buffer): Promise<OpenCollection> {
-  const denials: unknown[] = [];
+  const denials: Error[] = [];
   for (const type of COLLECTION_TYPES) {
     try {
       return await openAs(store, key, type);
     } catch (error) {
-      if (hasCode(error, 'NOT_PERMITTED')) denials.push(error);
+      if (hasCode(error, 'NOT_PERMITTED')) denials.push(asError(error));
       else if (!hasCode(error, 'WRONG_TYPE')) throw error;
     }
   }

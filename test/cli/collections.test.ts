@@ -89,9 +89,9 @@ describe.each([
       '"\\xff\\x1b"\t"\\xff\\x1b"',
       '__proto__\t"\\u001b[2J\\n"',
     ]);
-    const terminal = Object.assign(new MemoryIo(environment), { interactive: true });
+    const terminal: MemoryIo = Object.assign(new MemoryIo(environment), { interactive: true });
     await run(['get', 'bytes'], terminal);
-    expect((terminal as MemoryIo).out).toBe('"\\xff\\x1b"\n');
+    expect(terminal.out).toBe('"\\xff\\x1b"\n');
   });
 
   if (hasHttp)

@@ -42,7 +42,7 @@ async function visit(fragment: string): Promise<void> {
   await page.goto(`http://${fleet.node('n1').http}/#/${fragment}`);
 }
 
-const openKey = (key: string): Promise<void> => visit(`keys/default?${new URLSearchParams({ key })}`);
+const openKey = (key: string): Promise<void> => visit(`keys/default?key=${encodeURIComponent(key)}`);
 
 async function createBucket(name: string, keys = 'spread'): Promise<number> {
   const response = await fetch(`http://${fleet.node('n1').http}/v1/buckets`, {
