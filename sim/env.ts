@@ -7,6 +7,7 @@ import type { CrashMode } from './inode.js';
 import type { SimulatedFabric } from './network.js';
 import type { SeededRandom } from './random.js';
 import { type Scheduler, SimulatedProcess } from './scheduler.js';
+import { SimulatedWatchdog } from './watchdog.js';
 
 export interface MachineOptions {
   readonly node: number;
@@ -65,10 +66,12 @@ export class SimulatedMachine {
     const process = new SimulatedProcess(this.node);
     this.#process = process;
     const random = this.#random.fork(`life-${this.#lives++}`);
+    const clock = new SimulatedClock(this.#scheduler, this.clock, process, random.fork('clock'));
     return {
       process,
       env: {
-        clock: new SimulatedClock(this.#scheduler, this.clock, process, random.fork('clock')),
+        clock,
+        watchdog: new SimulatedWatchdog(this.#scheduler, process, clock),
         random: random.fork('env'),
         disk: this.disk.view(process),
         network: this.#fabric.view(process),

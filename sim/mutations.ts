@@ -27,6 +27,7 @@ import { Replica } from '../src/replication/log/replica.js';
 import { StallWatch } from '../src/replication/stall-watch.js';
 import { Continuity } from '../src/server/continuity.js';
 import { BatchBuilder } from '../src/store/batch.js';
+import { RecentReplies } from '../src/store/recent-replies.js';
 import { Session, SessionTable } from '../src/store/sessions.js';
 import { IncomingSlots } from '../src/store/slots/incoming-slots.js';
 import { readSlotPart } from '../src/store/slots/slot-stream.js';
@@ -415,7 +416,8 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
       patchMethod(
         SessionTable.prototype,
         'use',
-        () => (key, floor, nowMs) => new Session(key, floor, nowMs, { rememberedBytes: 0 }),
+        () => (key, floor, nowMs) =>
+          new Session(key, floor, nowMs, { rememberedBytes: 0, recent: new RecentReplies() }),
       ),
   },
   {

@@ -88,7 +88,8 @@ export const ERRORS = {
     http: 400,
     definite: true,
     retriable: false,
-    remedy: 'Do less in one script: call it several times, with a part of the keys each time.',
+    remedy:
+      'Do less in one script: call it several times, with a part of the keys each time. Or raise limits.scriptTimeout.',
   },
   CROSS_SLOT: {
     resp: 'CROSSSLOT',

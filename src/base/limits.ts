@@ -23,6 +23,11 @@ export const LIMITS = {
   maxScriptReplyBytes: 512 * MIB,
   /** Source for `loadstring` and `load`: the parser cannot be interrupted. */
   maxLoadedChunkBytes: 512 * KIB,
+  /** The default of `limits.scriptTimeout`, which is when Redis calls a script busy, and its greatest value. */
+  scriptTimeoutMs: 5000,
+  maxScriptTimeoutMs: 60_000,
+  /** What one script writes, with its reply. It is one entry of the log, and has room for a value of the greatest size. */
+  maxEffectsBytes: 160 * MIB,
   /** Longest value. */
   maxValueBytes: 128 * MIB,
   /** All arguments of one request together: one value of the greatest size, and keys around it. */
@@ -157,8 +162,12 @@ export const LIMITS = {
   maxRepliesPerSession: 65536,
   /** Bytes of remembered replies in one group; past it a new reply is kept as 'was applied' only. */
   maxRememberedBytesPerGroup: 64 * MIB,
-  /** A remembered reply larger than this is kept as 'was applied' only. It is enough for the usual elements of queues. */
+  /** A remembered reply larger than this is kept as 'was applied' only. Nodes keep it outside of the replicated state. */
   maxRememberedReplyBytes: 64 * KIB,
+  /** Such replies on one node, until their clients acknowledge them: four elements of the greatest size. The oldest goes first. */
+  maxRecentReplyBytes: 512 * MIB,
+  /** How long such a reply waits for a repeat, besides the time for its transfer. It is longer than any client retries. */
+  recentReplyMs: 60_000,
   /** Values that one BITOP combines, the patterns of one SORT read, or the entries of a restored stream have, together: two of the greatest size. */
   maxCombinedBytes: 256 * MIB,
   /** Elements of a collection that one COPY copies: it takes about a second, on every replica. */

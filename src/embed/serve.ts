@@ -105,7 +105,7 @@ async function createNodeWithRoom(
   }
 }
 
-export interface ServeOptions extends Pick<NodeDependencies, 'acceptsCopy'> {
+export interface ServeOptions extends Pick<NodeDependencies, 'acceptsCopy' | 'skippedCommands'> {
   /** On a full disk: wait instead of rejecting with DISK_FULL. For programs that only run the node. */
   readonly waitsForRoom?: boolean;
 }
@@ -113,7 +113,7 @@ export interface ServeOptions extends Pick<NodeDependencies, 'acceptsCopy'> {
 export async function serveNode(
   configuration: NodeConfiguration,
   logger: Logger = SILENT_LOGGER,
-  { acceptsCopy = false, waitsForRoom = false }: ServeOptions = {},
+  { acceptsCopy = false, waitsForRoom = false, skippedCommands }: ServeOptions = {},
 ): Promise<ServedNode> {
   let end: (error: Error | undefined) => void = () => {};
   const ended = new Promise<Error | undefined>((resolve) => {
@@ -169,6 +169,7 @@ export async function serveNode(
     users,
     onFailed: end,
     acceptsCopy,
+    skippedCommands,
     beforeWriting: async () => {
       await checkDoorAddresses(configuration);
       if (configuration.slack !== undefined) await checkSlackServer(configuration.slack);

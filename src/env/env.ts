@@ -37,6 +37,17 @@ export interface Clock {
   soon(callback: () => void): void;
 }
 
+/** `hung`: the work has used up its time. `paused`: the time has passed while the process was stopped or starved. */
+export type WatchdogOutcome = 'done' | 'hung' | 'paused';
+
+/** Bounds work that blocks the event loop. */
+export interface Watchdog {
+  /** Monotonic milliseconds. Unlike a simulated `Clock`, they advance while the caller works. */
+  nowMs(): number;
+  /** Runs `work`, and interrupts it after `limitMs`. An interruption skips its `catch` and `finally` blocks. */
+  run(limitMs: number, work: () => void): WatchdogOutcome;
+}
+
 /** Chance. */
 export interface Random {
   /** A float in [0, 1). */
@@ -185,4 +196,5 @@ export interface Env {
   readonly random: Random;
   readonly disk: Disk;
   readonly network: Network;
+  readonly watchdog: Watchdog;
 }

@@ -118,12 +118,14 @@ export const MESSAGE = {
   /** A node whose client waits for elements asks the leader for a place in line; and the leader's notices. */
   waitRequest: 58,
   waitNotice: 59,
+  /** The sender is about to block its event loop, or has finished; and the acknowledgement. */
+  busy: 60,
 } as const;
 
 export type MessageKind = (typeof MESSAGE)[keyof typeof MESSAGE];
 
 /** The kinds that came after the first level, with their levels. They are not sent before the cluster has reached these. */
-export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = {};
+export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = { [MESSAGE.busy]: 2 };
 
 const KNOWN_KINDS: ReadonlySet<number> = new Set(Object.values(MESSAGE));
 

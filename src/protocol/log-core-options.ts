@@ -50,6 +50,8 @@ export interface LogCoreOptions {
    * behind large ones. Absent: only its own messages count.
    */
   readonly silentMs?: (member: NodeId) => number;
+  /** Whether a member has announced work that blocks it. Its silence then starts no election. Default: none has. */
+  readonly isBusy?: (member: NodeId) => boolean;
   /** Members that lead only when no other member can, and only briefly: log replicas. Default: none. */
   readonly isReserve?: (member: NodeId) => boolean;
   /**

@@ -229,6 +229,7 @@ async function openNode(
         starts,
         engines,
         users: dependencies.users ?? [],
+        skippedCommands: dependencies.skippedCommands,
         releaseDirectory: release,
         logProtocols,
       },

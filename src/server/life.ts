@@ -45,6 +45,8 @@ export interface NodeDependencies {
   readonly users?: readonly UserDescription[];
   /** Whether the data directory may be a copy of another node's, which is then taken over (`copied-directory.ts`). */
   readonly acceptsCopy?: boolean;
+  /** The places of logged commands that are not applied (`store/skipped-commands.ts`). */
+  readonly skippedCommands?: ReadonlySet<string> | undefined;
   /** Called once when the node should be stopped, because it has failed and acknowledges nothing, or because it has left the cluster. */
   readonly onFailed?: (error: Error) => void;
   /** Called before anything is written to the data directory. Servers for clients open at this point, and may refuse to do so. */

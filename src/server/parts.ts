@@ -19,6 +19,7 @@ import { PeerHub } from '../peers/peer-hub.js';
 import { HeartbeatPace, REST_FACTOR } from '../protocol/heartbeat-pace.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { ClusterTime } from '../protocol/time/cluster-time.js';
+import { BusyNotices } from '../replication/busy-notices.js';
 import { Checkpointer } from '../replication/checkpointer.js';
 import { ClientClock } from '../replication/client-clock.js';
 import { Conditions } from '../replication/conditions.js';
@@ -33,7 +34,9 @@ import { MoveRounds } from '../replication/log/slot-moves/move-rounds.js';
 import { Pump } from '../replication/pump.js';
 import { EventualBuckets } from '../replication/quorum/eventual-buckets.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
+import { ScriptWatch } from '../replication/script-watch.js';
 import { StoredHistories } from '../store/feed/stored-histories.js';
+import { RecentReplies } from '../store/recent-replies.js';
 import type { ScriptNode } from '../store/scripts/script-node.js';
 import { SlotLoads } from '../store/slots/slot-loads.js';
 import { createTopology } from '../topology/index.js';
@@ -80,6 +83,7 @@ export interface NodeResources {
   readonly engines: EngineHost;
   /** The users in the configuration. */
   readonly users: readonly UserDescription[];
+  readonly skippedCommands: ReadonlySet<string> | undefined;
   readonly releaseDirectory: () => void;
   readonly logProtocols: readonly LogProtocol[];
 }
@@ -109,6 +113,7 @@ export class NodeParts {
   readonly room: ClusterRoom;
   readonly time: ClusterTime;
   readonly pump: Pump;
+  readonly busy: BusyNotices;
   readonly membership: Membership;
   readonly checkpointer: Checkpointer;
   readonly leaders: Leaders;
@@ -147,7 +152,18 @@ export class NodeParts {
     configuration: NodeConfiguration,
     env: Env,
     logger: Logger,
-    { self, log, starts, level, engines, mirror, roomWatch, logProtocols, users }: NodeResources,
+    {
+      self,
+      log,
+      starts,
+      level,
+      engines,
+      mirror,
+      roomWatch,
+      logProtocols,
+      users,
+      skippedCommands,
+    }: NodeResources,
     life: NodeLife,
   ) {
     const { clock } = env;
@@ -189,6 +205,7 @@ export class NodeParts {
     this.#heartbeats = new HeartbeatPace(cluster.heartbeatIntervalMs, this.time);
     this.pump = new Pump(clock, log, this.peers, (error) => life.fail(error));
     this.pump.invite({ beginTurn: () => starts.record(), endTurn: () => {} });
+    this.busy = new BusyNotices({ self: self.id, clock, peers: this.peers, pump: this.pump });
     this.membership = new Membership({
       env,
       self: self.id,
@@ -259,6 +276,10 @@ export class NodeParts {
         ...replicated,
         disk,
         histories: this.histories,
+        busy: this.busy,
+        scriptWatch: new ScriptWatch(env, logger, configuration.limits.scriptTimeoutMs),
+        recentReplies: new RecentReplies(),
+        skippedCommands,
         heartbeats: this.#heartbeats,
         timing: this.#timing,
         pace: new MovePace(cluster.moveBytesPerSecond),

@@ -24,7 +24,7 @@ export class PeerMessages {
     this.#life = life;
     const { logs, eventual, failovers, topology, backups, rebalancer, channels, watches, reports } = parts;
     const receivers = [logs, eventual, failovers, topology, backups, rebalancer, channels, watches, reports];
-    for (const receiver of [...receivers, parts.clusterLevel.releases, parts.waits])
+    for (const receiver of [...receivers, parts.clusterLevel.releases, parts.waits, parts.busy])
       for (const kind of receiver.messageKinds) this.#receivers.set(kind, receiver);
   }
 

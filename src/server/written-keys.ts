@@ -9,8 +9,10 @@ import type { LastEntry, LogEntry } from '../protocol/log-core.js';
 import type { DataReplica } from '../replication/log/data-replica.js';
 import { BatchCursor } from '../store/batch.js';
 import { keyCount, keyIndex, shapeOf } from '../store/command-keys.js';
+import { quoinEffects } from '../store/commands/quoin-effects.js';
 import { commandById } from '../store/registry.js';
 import { isSlotEntry } from '../store/slots/slot-entries.js';
+import { applyEffects, type Effect } from '../store/trial/effects.js';
 
 /** Amount of the log that is examined at once. */
 const MAX_BYTES = 1024 * 1024;
@@ -67,6 +69,14 @@ function addKeysIn(payload: Buffer, bucketId: number, keys: Buffer[]): void {
   const cursor = new BatchCursor(payload);
   while (cursor.next()) {
     const definition = commandById(cursor.commandId);
+    if (definition === quoinEffects && cursor.args[1] !== undefined) {
+      const bucket = { applyEffect: ({ key }: Effect) => keys.push(Buffer.from(key)) };
+      applyEffects(cursor.args[1], {
+        noteRemoval: () => {},
+        openBucket: (id) => (id === bucketId ? bucket : undefined),
+      });
+      continue;
+    }
     if (cursor.bucketId !== bucketId || definition?.isWrite !== true) continue;
     const shape = shapeOf(definition, cursor.args);
     for (let n = 0; n < keyCount(shape, cursor.args.length); n++)

@@ -2,6 +2,7 @@
  * Runs single commands in the buckets of a group, with a version and a time of its log. The state machine decides which commands
  * run, and handles their replies.
  */
+import { isOfElements, ownerIdOf } from '../base/key-places.js';
 import { FIRST_LEVEL, levelOf } from '../base/levels.js';
 import { slotOfToken } from '../base/slots.js';
 import { RecordDamaged } from '../engine/damage.js';
@@ -14,10 +15,12 @@ import { NO_TOKEN } from './keys-ahead.js';
 import type { CommandContext, OpenBucket, OpenBuckets } from './open-buckets.js';
 import { runWithPieces } from './pieces/pieced-run.js';
 import { commandById } from './registry.js';
+import type { Removal } from './removed-versions.js';
 import { ErrorReply, type Reply } from './reply.js';
 import { NO_SLOT } from './sessions.js';
 import type { LateCommand } from './slots/late-slots.js';
 import { isForTransactions } from './transaction.js';
+import { applyEffects } from './trial/effects.js';
 import type { BucketDescription } from './types.js';
 import { allOrNothing, FREE } from './undo-list.js';
 
@@ -37,6 +40,7 @@ export interface CommandRunnerHost {
   bucketOpened(bucket: BucketDescription): void;
   /** True: there is no other replica, so a damaged record is lost. */
   isAlone(): boolean;
+  noteRemoval(removal: Removal): void;
 }
 
 export class CommandRunner {
@@ -89,6 +93,14 @@ export class CommandRunner {
         const keyspace = this.#buckets.get(bucketId)?.keyspace;
         return keyspace === undefined ? unknownBucket(bucketId) : runWithPieces(this, keyspace, args);
       },
+      applyEffects: (effects) =>
+        applyEffects(effects, {
+          noteRemoval: (removal) => this.#host.noteRemoval(removal),
+          openBucket: (bucketId) => {
+            const keyspace = this.#prepared(ownerIdOf(bucketId))?.keyspace;
+            return isOfElements(bucketId) ? keyspace?.openElements() : keyspace;
+          },
+        }),
       execute: (bucketId, commandId, args) => this.#runNested(bucketId, commandId, args),
     };
   }

@@ -100,6 +100,8 @@ export interface GroupControl {
   isAbsentSince(bucketId: number, key: Buffer, position: number): boolean;
   /** Runs the command in the arguments of `quoin.with-pieces`. */
   executeWithPieces(bucketId: number, args: readonly Buffer[]): Reply;
+  /** Applies the effects in the arguments of `quoin.effects`. */
+  applyEffects(effects: Buffer): void;
   /** Runs another command at the same point of the log. */
   execute(bucketId: number, commandId: number, args: readonly Buffer[]): Reply;
 }

@@ -26,9 +26,10 @@ import type { Change, ChangeType } from './feed/change-history.js';
 import type { Cutting } from './pieces/pieced-call.js';
 import { PiecedString, shownUnder, stringUnder } from './pieces/pieced-string.js';
 import type { RecordCopies } from './record-copies.js';
-import type { RemovedVersions } from './removed-versions.js';
+import type { RemovalNotes } from './removed-versions.js';
 import type { RetentionKeeper } from './retention.js';
 import type { SlotSet } from './slot-ranges.js';
+import type { Effect } from './trial/effects.js';
 import type { BucketDescription, MovedRecord } from './types.js';
 import type { UndoList } from './undo-list.js';
 
@@ -48,9 +49,11 @@ export interface KeySpaceParts {
   readonly slots: SlotSet;
   /** True for slots that the present entry must not change, because a snapshot already reflects it. */
   readonly isReflected: (slot: number) => boolean;
-  readonly removed: RemovedVersions;
+  readonly removed: RemovalNotes;
   readonly copies: RecordCopies;
   readonly feed: ChangeFeed;
+  /** The engine is an overlay that is thrown away after a failure, so nothing has to be undone. */
+  readonly isTrial?: boolean;
   readonly buckets: {
     /** Opens the key space with the elements of this one's collections. */
     openElementsOf(owner: BucketKeySpace): ElementSpace;
@@ -79,7 +82,7 @@ export class BucketKeySpace implements KeySpace {
   readonly #parts: KeySpaceParts;
   readonly #slots: SlotSet;
   readonly #isReflected: (slot: number) => boolean;
-  readonly #removed: RemovedVersions;
+  readonly #removed: RemovalNotes;
   readonly #copies: RecordCopies;
   readonly #feed: ChangeFeed;
   /** Undefined: there are no collections, as far as this replica knows. */
@@ -156,6 +159,7 @@ export class BucketKeySpace implements KeySpace {
   }
 
   keepUndo(undo: UndoList | undefined): UndoList | undefined {
+    if (this.#parts.isTrial === true) return undefined;
     const former = this.undo;
     this.undo = undo;
     this.#elements?.keepUndo(undo);
@@ -275,6 +279,15 @@ export class BucketKeySpace implements KeySpace {
   /** Passes a final change to the feed. Its value is in stored form; no script may pay for reading its chunks. */
   publish(change: Change): void {
     this.#feed.note(this.bucket.id, change, () => shownUnder(this, change.key, change));
+  }
+
+  /** Gives a record the state in which a script has left it on the leader. */
+  applyEffect({ key, record, change }: Effect): void {
+    if (record === undefined) this.uninstall(key);
+    else this.install(key, record.value, this.version, record.expiresAtMs);
+    if (change === undefined || !this.#feed.isKept) return;
+    this.commandId = change.commandId;
+    this.#noteChange(change.type, this.tokenOf(key), key, record?.value, record?.expiresAtMs);
   }
 
   /** Writes a record of a snapshot, with its version. */

@@ -35,6 +35,11 @@ function firstVersionAt(timeMs: number): number {
   return Math.min(Math.max(0, timeMs - VERSION_EPOCH_MS), LAST_TIMED_MS) * VERSIONS_PER_MS;
 }
 
+/** Returns the version of the first command of an entry that follows the version `latest`. */
+export function nextFirstVersion(latest: number, logTimeMs: number): number {
+  return Math.max(latest + 1, firstVersionAt(logTimeMs));
+}
+
 /** `latest`: the version that the log has reached; all assigned ones are below it. */
 export class LogVersions {
   /** For counted entries: the version that index 0 would have. */
@@ -47,7 +52,7 @@ export class LogVersions {
 
   /** The version of an entry's first command. */
   firstOf(index: number, latest: number, logTimeMs: number): number {
-    const first = Math.max(latest + 1, firstVersionAt(logTimeMs));
+    const first = nextFirstVersion(latest, logTimeMs);
     if (this.#timedFrom === 0) this.#timedFrom = first;
     this.#remember(index, first);
     return first;

@@ -24,7 +24,7 @@ import type { ExecutionContext, GroupControl } from './command.js';
 import type { ChangeFeed } from './feed/change-feed.js';
 import { BucketKeySpace, type KeySpaceParts } from './key-space.js';
 import type { RecordCopies } from './record-copies.js';
-import type { RemovedVersions } from './removed-versions.js';
+import type { RemovalNotes } from './removed-versions.js';
 import { isBounded, RetentionKeeper } from './retention.js';
 import type { Scripts } from './scripts/scripts.js';
 import type { SlotSet } from './slot-ranges.js';
@@ -45,14 +45,15 @@ export interface OpenBucket {
 export interface OpenBucketsHost {
   readonly group: number;
   readonly slots: SlotSet;
-  readonly engines: LogEngineProvider;
+  readonly engines: Pick<LogEngineProvider, 'open' | 'has'>;
   readonly control: GroupControl;
   readonly scripts: Scripts;
   /** Does a snapshot of this slot already reflect the present entry? */
   readonly isReflected: (slot: number) => boolean;
-  readonly removed: RemovedVersions;
+  readonly removed: RemovalNotes;
   readonly copies: RecordCopies;
   readonly feed: ChangeFeed;
+  readonly isTrial?: boolean;
   /** The slots that the node's engines hold for this group. */
   heldSlots(): readonly number[];
 }

@@ -51,6 +51,7 @@ import { pttl } from './commands/pttl.js';
 import { quoinDelete } from './commands/quoin-delete.js';
 import { quoinDeny } from './commands/quoin-deny.js';
 import { quoinDropBucket } from './commands/quoin-drop-bucket.js';
+import { quoinEffects, quoinGuard } from './commands/quoin-effects.js';
 import { quoinEval } from './commands/quoin-eval.js';
 import { quoinEvalRo } from './commands/quoin-eval-ro.js';
 import { quoinEvict } from './commands/quoin-evict.js';
@@ -182,6 +183,8 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinPlace,
   quoinRecount,
   ...PIECE_COMMANDS,
+  quoinGuard,
+  quoinEffects,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
   ...LIST_COMMANDS,

@@ -12,6 +12,7 @@
  * - the versions of a slot move with its keys, in snapshots and checkpoints.
  */
 import type { ByteReader, ByteWriter } from '../base/bytes.js';
+import { invariant } from '../base/errors.js';
 import { SLOT_COUNT, TOKENS_PER_SLOT } from '../base/slots.js';
 
 /** Parts of a slot in which keys live together: 32 KiB each. */
@@ -22,6 +23,72 @@ const WITH_PARTS = Number.MAX_SAFE_INTEGER;
 /** The low bits of the key's hash. */
 function partOf(token: number): number {
   return ((token % TOKENS_PER_SLOT) / 4) % PARTS;
+}
+
+/** A note about a slot, or about a part of one. */
+export interface Removal {
+  /** The slot, or from `SLOT_COUNT` on a part of a slot. */
+  readonly position: number;
+  readonly version: number;
+}
+
+function toPosition(slot: number, token: number): number {
+  return SLOT_COUNT + slot * PARTS + partOf(token);
+}
+
+/** What commands use of the table. */
+export type RemovalNotes = Pick<
+  RemovedVersions,
+  'note' | 'noteNow' | 'noteKey' | 'newestOf' | 'newestOfKey' | 'forgetKeys'
+>;
+
+/** The table as a trial sees it: the stored one, and the notes of the trial's commands. */
+export class TrialRemovals implements RemovalNotes {
+  readonly #stored: RemovedVersions;
+  readonly #newest = new Map<number, number>();
+  /** The positions whose version the running command has noted. */
+  readonly #noted = new Set<number>();
+
+  constructor(stored: RemovedVersions) {
+    this.#stored = stored;
+  }
+
+  note(position: number, version: number): void {
+    if (version <= (this.#newest.get(position) ?? 0)) return;
+    this.#newest.set(position, version);
+    this.#noted.add(position);
+  }
+
+  noteKey(slot: number, token: number, version: number): void {
+    this.note(toPosition(slot, token), version);
+  }
+
+  newestOf(slot: number): number {
+    return Math.max(this.#stored.newestOf(slot), this.#newest.get(slot) ?? 0);
+  }
+
+  newestOfKey(slot: number, token: number): number {
+    const noted = this.#newest.get(toPosition(slot, token)) ?? 0;
+    return Math.max(this.#stored.newestOfKey(slot, token), this.newestOf(slot), noted);
+  }
+
+  noteNow(): void {
+    invariant(false, 'a trial empties no bucket');
+  }
+
+  forgetKeys(): void {
+    invariant(false, 'a trial drops no bucket');
+  }
+
+  /** Returns the notes of the running command, and begins the next command. */
+  take(): Removal[] {
+    const removals = Array.from(this.#noted, (position) => ({
+      position,
+      version: this.#newest.get(position)!,
+    }));
+    if (removals.length > 0) this.#noted.clear();
+    return removals;
+  }
 }
 
 export class RemovedVersions {
@@ -66,6 +133,13 @@ export class RemovedVersions {
       this.#parts.set(slot, parts);
     }
     if (version > parts[part]!) parts[part] = version;
+  }
+
+  /** Repeats a note that a command has made in a trial. */
+  noteRemoval({ position, version }: Removal): void {
+    const part = position - SLOT_COUNT;
+    if (part < 0) this.note(position, version);
+    else this.#notePart(Math.floor(part / PARTS), part % PARTS, version);
   }
 
   /** The keys that lived together in this slot are gone. */

@@ -17,6 +17,7 @@
 import { type ByteReader, type ByteWriter, DecodeError } from '../base/bytes.js';
 import { invariant } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { RecentReplies } from './recent-replies.js';
 import {
   ErrorReply,
   isArrayReply,
@@ -64,6 +65,8 @@ function replyBytes(reply: Reply): number {
 /** Memory that all sessions of a group share. */
 interface Account {
   rememberedBytes: number;
+  /** The replies that are too large to be remembered. */
+  readonly recent: RecentReplies;
 }
 
 export class Session {
@@ -98,6 +101,11 @@ export class Session {
     return this.#replies[sequence & (this.#replies.length - 1)];
   }
 
+  /** Returns the reply to a sequence that is only known to be applied, if this node has computed it recently. */
+  findRecentReply(sequence: number): Reply | undefined {
+    return this.#account.recent.find(this.key, sequence);
+  }
+
   /** False when the client has more commands in flight than can be remembered. */
   admits(sequence: number): boolean {
     const distance = sequence - this.#floor;
@@ -124,8 +132,10 @@ export class Session {
       const tooLarge =
         size > LIMITS.maxRememberedReplyBytes ||
         (size > 0 && this.#account.rememberedBytes + size > LIMITS.maxRememberedBytesPerGroup);
-      if (tooLarge) kept = APPLIED;
-      else this.#account.rememberedBytes += size;
+      if (tooLarge) {
+        this.#account.recent.add(this.key, sequence, kept, size);
+        kept = APPLIED;
+      } else this.#account.rememberedBytes += size;
     }
     this.#account.rememberedBytes += ENTRY_BYTES;
     this.#replies[at] = kept;
@@ -151,7 +161,10 @@ export class Session {
   acknowledge(below: number): void {
     if (below <= this.#floor) return;
     const stop = Math.min(below, this.#end);
-    for (let sequence = this.#floor; sequence < stop; sequence++) this.#forget(sequence);
+    for (let sequence = this.#floor; sequence < stop; sequence++) {
+      if (this.recall(sequence) === APPLIED) this.#account.recent.delete(this.key, sequence);
+      this.#forget(sequence);
+    }
     this.#floor = below;
     if (this.#end < below) this.#end = below;
   }
@@ -178,9 +191,9 @@ export class Session {
       if (slots.has(this.#slots[sequence & (this.#slots.length - 1)]!)) this.#forget(sequence);
   }
 
-  /** Releases the session's memory before it is removed. */
+  /** Releases the session's memory before it is removed. A state that replaces this one may have given other replies. */
   release(): void {
-    for (let sequence = this.#floor; sequence < this.#end; sequence++) this.#forget(sequence);
+    this.acknowledge(this.#end);
   }
 
   /** Visits the remembered outcomes, in the order of the sequences. */
@@ -212,11 +225,12 @@ export class SessionTable {
    * not part of the sessions until then, which must go through the same states as on every other replica.
    */
   readonly #foretold = new Map<string, Map<number, Foretold>>();
-  readonly #account: Account = { rememberedBytes: 0 };
+  readonly #account: Account;
   readonly #maxSessions: number;
 
   /** `maxSessions` is for tests; all replicas of a group must have the same value. */
-  constructor(maxSessions: number = LIMITS.maxSessionsPerGroup) {
+  constructor(maxSessions: number = LIMITS.maxSessionsPerGroup, recent = new RecentReplies()) {
+    this.#account = { rememberedBytes: 0, recent };
     this.#maxSessions = maxSessions;
   }
 
@@ -226,6 +240,11 @@ export class SessionTable {
 
   get rememberedBytes(): number {
     return this.#account.rememberedBytes;
+  }
+
+  /** Returns whether a command of a session has been applied. It does not count as a use of the session. */
+  hasOutcome(key: string, sequence: number): boolean {
+    return this.#sessions.get(key)?.recall(sequence) !== undefined;
   }
 
   /** The session with this key (8 bytes as latin-1); a new one begins with this floor. */

@@ -11,6 +11,7 @@
  * - versions grow (`log-versions.ts`), also when slots come from a group that was further;
  * - a command on a slot that is not the group's changes nothing, and is not remembered;
  * - a slot that is missing here (`slots/missing-slots.ts`) is neither read nor written, until it has been copied from another replica;
+ * - the effects of a trial are applied only to the state that it has seen (`trial/entry-guard.ts`);
  * - reads change nothing, those that stand in an entry included, and so need not run where no request waits for the reply.
  */
 
@@ -24,13 +25,14 @@ import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/sl
 import { RecordDamaged, startOfLostRange } from '../engine/damage.js';
 import type { Engine } from '../engine/types.js';
 import { checkArity } from './arguments.js';
-import { BatchCursor } from './batch.js';
+import { BatchCursor, sessionToKey } from './batch.js';
 import { readBucket, writeBucket } from './bucket-codec.js';
 import type { CommandDefinition } from './command.js';
 import { firstKeyIn } from './command-keys.js';
 import { COUNTED, CommandRunner, PEEKED, unknownBucket } from './command-runner.js';
 import { flushall } from './commands/flushall.js';
 import { flushdb } from './commands/flushdb.js';
+import { decodeUsedScripts, isPlaceholder, quoinEffects, TRIAL_OUTDATED } from './commands/quoin-effects.js';
 import { quoinEvict } from './commands/quoin-evict.js';
 import { quoinExpire } from './commands/quoin-expire.js';
 import { DamagedRecords } from './damaged-records.js';
@@ -39,8 +41,9 @@ import { type PresentRecords, readPresentRecords } from './feed/present-records.
 import type { StoredHistories } from './feed/stored-histories.js';
 import type { BucketKeySpace, UseOptions } from './key-space.js';
 import { KeysAhead, NO_TOKEN } from './keys-ahead.js';
-import { LogVersions } from './log-versions.js';
+import { LogVersions, nextFirstVersion } from './log-versions.js';
 import { OpenBuckets } from './open-buckets.js';
+import type { RecentReplies } from './recent-replies.js';
 import { GroupCopy, RecordCopies } from './record-copies.js';
 import { ReflectedSlots } from './reflected-slots.js';
 import { commandById } from './registry.js';
@@ -50,6 +53,7 @@ import type { RetentionKeeper } from './retention.js';
 import { Scripts, SOURCE_FORGOTTEN } from './scripts/scripts.js';
 import { ScriptSources } from './scripts/sources.js';
 import { APPLIED, NO_SLOT, type Session, SessionTable } from './sessions.js';
+import { COMMAND_SKIPPED, describeFailure, formatPlace } from './skipped-commands.js';
 import type { SlotRange } from './slot-ranges.js';
 import type { Fingerprints } from './slots/fingerprints.js';
 import { IncomingSlots } from './slots/incoming-slots.js';
@@ -65,12 +69,15 @@ import { SlotOutline } from './slots/slot-outline.js';
 import { SlotRepairs } from './slots/slot-repairs.js';
 import { readSlotPart, SlotStream } from './slots/slot-stream.js';
 import { SlotTable } from './slots/slot-table.js';
+import { EntryGuard } from './trial/entry-guard.js';
+import { Trial, type TrialLimits } from './trial/trial.js';
 import {
   type BucketCommand,
   type BucketDescription,
   CLOCK_BEHIND,
   type GroupStateMachine,
   type LogEngineProvider,
+  type SessionStamp,
 } from './types.js';
 
 export interface StateMachineOptions {
@@ -90,6 +97,10 @@ export interface StateMachineOptions {
   readonly histories?: StoredHistories;
   /** The same. */
   readonly nodeLevel?: NodeLevel;
+  /** The same. */
+  readonly recentReplies?: RecentReplies;
+  /** The places of the commands that an operator has told this node to skip (`skipped-commands.ts`). */
+  readonly skippedCommands?: ReadonlySet<string> | undefined;
 }
 
 export function createStateMachine(options: StateMachineOptions): GroupStateMachine {
@@ -146,7 +157,10 @@ class StateMachine implements GroupStateMachine {
   isAlone = false;
   level = FIRST_LEVEL;
   readonly #nodeLevel: NodeLevel;
-  readonly #sessions = new SessionTable();
+  readonly #logNumber: number;
+  readonly #sessions: SessionTable;
+  readonly #skipped: ReadonlySet<string> | undefined;
+  readonly #guard = new EntryGuard();
   readonly #loads: SlotLoads | undefined;
   readonly #removed: RemovedVersions = new RemovedVersions(() => this.#runner.version);
   readonly #missing = new MissingSlots();
@@ -156,6 +170,7 @@ class StateMachine implements GroupStateMachine {
   readonly #runner: CommandRunner = new CommandRunner({
     bucketOpened: (bucket) => this.#late.noteBucket(this.#runner.version, bucket),
     isAlone: () => this.isAlone,
+    noteRemoval: (removal) => this.#removed.noteRemoval(removal),
   });
   readonly #buckets: OpenBuckets;
   readonly #late: LateSlots;
@@ -178,6 +193,9 @@ class StateMachine implements GroupStateMachine {
   constructor(options: StateMachineOptions) {
     const { group, logNumber = group, histories } = options;
     this.group = group;
+    this.#logNumber = logNumber;
+    this.#sessions = new SessionTable(LIMITS.maxSessionsPerGroup, options.recentReplies);
+    this.#skipped = options.skippedCommands;
     this.#loads = options.loads;
     this.#nodeLevel = options.nodeLevel ?? new NodeLevel();
     this.#copies = options.copies ?? new RecordCopies();
@@ -200,10 +218,7 @@ class StateMachine implements GroupStateMachine {
       control: this.#runner.control,
       scripts: this.scripts,
       isReflected: (slot) => {
-        const isReflected =
-          !this.slotTable.isOwnedHere(slot) ||
-          this.#missing.hides(slot) ||
-          this.#reflected.reflects(slot, this.#index);
+        const isReflected = this.#isReflected(slot, this.#index);
         if (isReflected) this.feed.missed();
         return isReflected;
       },
@@ -263,6 +278,13 @@ class StateMachine implements GroupStateMachine {
         this.slotTable.arrivalOf(slot) === 0 ? this.#versions.commandOf(version) : undefined,
       isUnsettled: (slot) => this.#isUnsettled(slot),
     });
+  }
+
+  /** Returns whether the entry with this index must leave a slot alone. */
+  #isReflected(slot: number, index: number): boolean {
+    return (
+      !this.slotTable.isOwnedHere(slot) || this.#missing.hides(slot) || this.#reflected.reflects(slot, index)
+    );
   }
 
   /** Returns whether the slot is not here as of the last applied entry. */
@@ -328,6 +350,7 @@ class StateMachine implements GroupStateMachine {
     this.#late.noteEntry(index, this.#firstVersion, this.#runner.logTimeMs);
     const limit = this.#firstVersion + LIMITS.maxCommandsPerEntry;
     this.#keysAhead.begin(payload);
+    this.#guard.begin(latest);
     let session: Session | undefined;
     while (cursor.next()) {
       if (this.#runner.version >= limit) throw new DecodeError('an entry holds too many commands');
@@ -344,8 +367,11 @@ class StateMachine implements GroupStateMachine {
       if (definition === undefined) throw new DecodeError(`command ${cursor.commandId} is not known`);
       const firstToken = this.#keysAhead.next();
       const token = definition.firstKey === 1 ? firstToken : NO_TOKEN;
-      if (definition.isWrite) {
-        this.scripts.follow(definition, cursor.args, this.#runner.version);
+      if (!this.#guard.admits(definition, cursor.args)) {
+        this.#late.noteRefused(this.#runner.version);
+        if (collectReplies) replies.push(TRIAL_OUTDATED);
+      } else if (definition.isWrite) {
+        this.#followScripts(definition, cursor.args);
         const reply = this.#applyWrite(cursor, definition, token, session);
         if (collectReplies) replies.push(reply);
       } else if (collectReplies) {
@@ -361,6 +387,51 @@ class StateMachine implements GroupStateMachine {
       this.#runner.version++;
     }
     return replies;
+  }
+
+  #followScripts(definition: CommandDefinition, args: readonly Buffer[]): void {
+    const { version } = this.#runner;
+    if (definition !== quoinEffects) this.scripts.follow(definition, args, version);
+    else for (const { hash, source } of decodeUsedScripts(args)) this.#sources.use(hash, source, version);
+  }
+
+  beginTrial(timeMs: number, limits: TrialLimits): Trial {
+    const logTimeMs = Math.max(timeMs, this.#runner.logTimeMs);
+    const base = {
+      group: this.group,
+      slots: this.slotTable.slots,
+      buckets: this.#buckets,
+      removed: this.#removed,
+      sources: this.#sources,
+      node: this.scripts.node,
+      isAlone: this.isAlone,
+      firstVersion: nextFirstVersion(this.#runner.version, logTimeMs),
+      logTimeMs,
+      level: this.#nodeLevel.inUse,
+      isReflected: (slot: number) => this.#isReflected(slot, this.#index + 1),
+      findSlot: ({ bucketId, definition, args }: BucketCommand) =>
+        this.#slotOfFirstKey(bucketId, definition, args),
+    };
+    return new Trial(base, limits);
+  }
+
+  servesSlot({ bucketId, definition, args }: BucketCommand): boolean {
+    const slot = this.#slotOfFirstKey(bucketId, definition, args);
+    return this.slotTable.isOwnedHere(slot) && !this.#isUnsettled(slot);
+  }
+
+  hasOutcome({ session, sequence }: SessionStamp): boolean {
+    return this.#sessions.hasOutcome(sessionToKey(session), sequence);
+  }
+
+  abandonRead(bucketId: number): void {
+    this.#buckets.get(bucketId)?.keyspace.keepUndo(undefined);
+    this.scripts.resetEngine();
+  }
+
+  /** The place of the command that is being applied. */
+  get #place(): string {
+    return formatPlace(this.#logNumber, this.#index, this.#runner.version - this.#firstVersion);
   }
 
   #reachLevel(level: number, what: string): void {
@@ -425,8 +496,14 @@ class StateMachine implements GroupStateMachine {
     const isMissing = this.#missing.has(slot) && !isUpkeep(definition);
     let refusal = this.#refusalOf(definition, slot, isMissing, session, sequence);
     if (refusal === undefined && this.scripts.lacksSourceOf(definition, args)) refusal = SOURCE_FORGOTTEN;
+    if (refusal === undefined && isPlaceholder(definition, args)) refusal = TRIAL_OUTDATED;
+    if (refusal === undefined && this.#skipped?.has(this.#place) === true) {
+      refusal = COMMAND_SKIPPED;
+      session?.remember(sequence, slot, refusal);
+    }
     if (refusal !== undefined) {
       this.#late.noteRefused(this.#runner.version);
+      this.#guard.noteRejected(definition, args, refusal);
       return refusal;
     }
     if ((!isOwnedHere || this.#reflected.reflects(slot, this.#index)) && !isUpkeep(definition)) {
@@ -450,7 +527,7 @@ class StateMachine implements GroupStateMachine {
     try {
       reply = this.#runner.run(bucketId, definition, args, token, false);
     } catch (error) {
-      if (!(error instanceof RecordDamaged)) throw error;
+      if (!(error instanceof RecordDamaged)) throw describeFailure(error, definition, this.#place);
       // What the command would have read is nowhere any more as it was: the others have applied it. So the slot is copied from them,
       // with what the command has done. If it is damaged there too, the log has the command.
       const { version, logTimeMs: timeMs } = this.#runner;
@@ -477,7 +554,7 @@ class StateMachine implements GroupStateMachine {
       return SLOT_MOVED;
     const outcome = session?.recall(sequence);
     if (outcome !== undefined && isMissing) return SLOT_MISSING;
-    if (outcome === APPLIED) return REPLY_FORGOTTEN;
+    if (outcome === APPLIED) return session?.findRecentReply(sequence) ?? REPLY_FORGOTTEN;
     if (outcome !== undefined) return outcome;
     return session?.admits(sequence) === false ? TOO_MANY_UNDER_WAY : undefined;
   }

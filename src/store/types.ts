@@ -29,6 +29,7 @@ import type { SlotOutline } from './slots/slot-outline.js';
 import type { SlotRepairs } from './slots/slot-repairs.js';
 import type { SlotStream } from './slots/slot-stream.js';
 import type { SlotTable } from './slots/slot-table.js';
+import type { Trial, TrialLimits } from './trial/trial.js';
 
 /**
  * Which keys are removed when a bucket has reached its `maxMemoryBytes`: none (writes are refused), the least recently used, the
@@ -239,6 +240,14 @@ export interface GroupStateMachine {
    * leader's no-op) applies nothing.
    */
   apply(index: number, payload: Buffer, collectReplies: boolean): Reply[];
+  /** Begins a trial of the commands of the next entry, which will carry this time. */
+  beginTrial(timeMs: number, limits: TrialLimits): Trial;
+  /** Returns whether the group owns the slot of a command, and this replica has it as of the last applied entry. */
+  servesSlot(command: BucketCommand): boolean;
+  /** Returns whether the command with this session and sequence has been applied. */
+  hasOutcome(stamp: SessionStamp): boolean;
+  /** Restores what a script has left behind that was interrupted during `read`. */
+  abandonRead(bucketId: number): void;
   /** Executes a read on the applied state, with the leader's clock. */
   read(
     definition: CommandDefinition,

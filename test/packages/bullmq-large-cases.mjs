@@ -1,8 +1,10 @@
-/** Queues of BullMQ that are large for the limits of scripts. `docs/queues.md` has these numbers. */
+/** Calls of job queues that handle many jobs, or a large one, in a single script. */
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from './bullmq-scene.mjs';
 
-const TOO_MUCH = /does too much/;
+/** The campaign uses the full numbers. A fifth of each is still more than a script may do at level 1. */
+const scaled = (count) => (process.env.QUOIN_EFFORT === undefined ? count / 5 : count);
 /** More than BullMQ's scripts take at a time. */
 const MANY = 2100;
 
@@ -30,49 +32,53 @@ export const LARGE_CASES = {
     assert.deepEqual(await scene.keys(), []);
   },
 
-  async 'too many jobs for one script stay as they are, and go in portions'(scene) {
+  async 'a long queue is listed, cleaned and drained in single calls'(scene) {
     const { queue } = scene;
-    await scene.add(MANY, () => ({ delay: 3_600_000 }));
-    await queue.promoteJobs();
-    await assert.rejects(queue.drain(), TOO_MUCH);
-    assert.equal(await queue.count(), MANY);
-    for (const count of [500, 500, 100]) assert.equal((await queue.clean(0, count, 'wait')).length, count);
-    assert.equal((await queue.getWaiting()).length, 1000);
+    await scene.add(2 * scaled(50_000));
+    assert.equal((await queue.getWaiting(0, scaled(50_000) - 1)).length, scaled(50_000));
+    assert.equal((await queue.clean(0, scaled(50_000), 'wait')).length, scaled(50_000));
     await queue.drain();
     assert.equal(await queue.count(), 0);
   },
 
   async 'a lower number of kept jobs removes many at once'(scene) {
-    await scene.add(1000);
+    await scene.add(MANY);
     scene.worker(async () => {}, { concurrency: 50 });
-    await scene.untilCount('completed', 1000);
+    await scene.untilCount('completed', MANY);
     await scene.add(1, () => ({ removeOnComplete: 1 }));
     await scene.untilCount('completed', 1);
   },
 
-  async 'a flow is added whole or not at all'(scene) {
-    const flows = scene.flows();
-    await assert.rejects(flows.add(flowOf(scene, 1000)), TOO_MUCH);
-    assert.equal(await scene.queue.count(), 0);
-    const { job } = await flows.add(flowOf(scene, 300));
-    await scene.add(1000, () => ({ parent: { id: job.id, queue: job.queueQualifiedName } }));
-    assert.equal((await job.getDependenciesCount()).unprocessed, 1300);
+  async 'a large flow is added in one transaction'(scene) {
+    const { job } = await scene.flows().add(flowOf(scene, scaled(5000)));
+    assert.equal((await job.getDependenciesCount()).unprocessed, scaled(5000));
   },
 
   async 'many jobs stall at once'(scene) {
-    await stall(scene, 500);
-    scene.worker(async () => {}, { stalledInterval: 500, concurrency: 50 });
-    await scene.untilCount('completed', 500);
+    await stall(scene, scaled(10_000));
+    scene.worker(async () => {}, { stalledInterval: 500, concurrency: 50, lockDuration: 600_000 });
+    await scene.untilCount('completed', scaled(10_000));
   },
 
-  async 'too many stalled jobs are moved back by hand'(scene) {
-    await stall(scene, 1500);
-    const worker = scene.worker(async () => {}, { stalledInterval: 500 });
-    await until('the check fails', () => scene.errors.length > 0);
-    await worker.close();
-    for (const error of scene.errors.splice(0)) assert.match(error.message, TOO_MUCH);
-    for (let round = 0; round < 3; round++)
-      await Promise.all((await scene.queue.getActive(0, 499)).map((job) => job.moveToWait('0')));
-    assert.equal(await scene.queue.getWaitingCount(), 1500);
+  async 'a very large job is taken, and so is the one behind it'(scene) {
+    const sizes = [];
+    await scene.queue.add('large', 'x'.repeat(50_000_000));
+    await scene.queue.add('small', 'x');
+    scene.worker(async ({ data }) => void sizes.push(data.length), { lockDuration: 600_000 });
+    await scene.untilCount('completed', 2);
+    assert.deepEqual(sizes, [50_000_000, 1]);
+  },
+
+  async 'Bull removes thousands of old jobs when the next one completes'(scene) {
+    const queue = scene.bullQueue();
+    const count = scaled(7000);
+    void queue.process(50, async () => {});
+    for (let added = 0; added < count; added += 200)
+      await queue.addBulk(Array.from({ length: 200 }, () => ({ data: {} })));
+    await until('all are completed', async () => (await queue.getCompletedCount()) >= count);
+    await sleep(1100);
+    await queue.add({}, { removeOnComplete: { age: 1 } });
+    await until('the old jobs are gone', async () => (await queue.getCompletedCount()) <= 1);
+    assert.equal(await queue.getFailedCount(), 0);
   },
 };

@@ -1,5 +1,6 @@
 /** A queue of BullMQ for one case, with its workers and events. All are closed when the program is over. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import Bull from 'bull';
 import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
 
 /** A busy machine adds this number of jobs within the time-out of a request. */
@@ -49,6 +50,11 @@ export class Scene {
   /** They begin with the first event of the queue. */
   events(options = {}) {
     return this.#keep(new QueueEvents(this.name, { ...this.#options, lastEventId: '0', ...options }));
+  }
+
+  /** A queue of BullMQ's predecessor. */
+  bullQueue() {
+    return this.#keep(new Bull(`${this.name}-bull`, { redis: this.#place.options }));
   }
 
   flows() {

@@ -8,7 +8,7 @@ import { QuoinCluster } from '../support/local-cluster.js';
 const TIMEOUT_MS = 900_000;
 
 test(
-  'large queues work, or are rejected whole where they exceed the limits of a script',
+  'calls that handle thousands of jobs, or a very large one, in one script succeed',
   async () => {
     await installPackages();
     const cluster = await QuoinCluster.start();

@@ -12,19 +12,19 @@ import { RespClient } from '../support/resp-client.js';
 
 afterEach(cleanUp);
 
-/** Runs scripts one after the other that do as much as they may. */
+/** Runs scripts one after the other until they are ended. */
 async function runLongScripts({ nodes }: Fleet): Promise<void> {
   const address = parseAddress(nodes[0]!.resp);
   const client = await RespClient.open(address!.port, address!.host);
-  for (let n = 0; n < 30; n++) {
+  for (let n = 0; n < 3; n++) {
     const reply = await client.call('EVAL', 'local t={} while true do t[#t+1]={#t} end', 1, `script-${n}`);
-    expect(reply).toMatchObject({ text: expect.stringContaining('does too much') as string });
+    expect(reply).toMatchObject({ text: expect.stringContaining('it has changed nothing') as string });
   }
   client.close();
 }
 
 test('neither endless scripts nor the death of a follower move the leadership of a group', async () => {
-  await withFleet({}, async (fleet) => {
+  await withFleet({ sections: { limits: { scriptTimeout: '1s' } } }, async (fleet) => {
     const load = await RecordedLoad.start(fleet, 'death of a follower');
     await load.untilWritesFlow();
     const [group = 1] = load.dataGroups();

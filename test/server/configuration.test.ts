@@ -108,7 +108,7 @@ describe('a configuration', () => {
         repairIntervalMs: 5000,
         repairBytesPerSecond: 2 ** 21,
       },
-      limits: { maxKeyBytes: 65536, maxValueBytes: 134217728, maxConnections: 10000 },
+      limits: { maxKeyBytes: 65536, maxValueBytes: 134217728, maxConnections: 10000, scriptTimeoutMs: 5000 },
       log: { level: 'info', format: 'json' },
     });
   });

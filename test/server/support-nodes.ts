@@ -55,6 +55,7 @@ export interface StartOptions {
   /** Stores with damaged pages are rebuilt from their readable content. */
   readonly rebuildsStores?: boolean;
   readonly acceptsCopy?: boolean;
+  readonly skippedCommands?: NodeDependencies['skippedCommands'];
   readonly logger?: Logger;
   /** Ports of the node, for one that moves. Default: 7001, 8001 and 9001. */
   /** Host where the others look for the node. Default: its machine. */
@@ -191,6 +192,7 @@ export class NodeWorld {
           ? { rebuildDiskStore: () => rebuildContents(this.contents[number]!, new Map(), env.clock) }
           : {}),
         release: options.release,
+        skippedCommands: options.skippedCommands,
         acceptsCopy: options.acceptsCopy === true,
         ...(options.checkEngine === undefined ? {} : { checkEngine: options.checkEngine }),
         onFailed: (error) => this.failures.set(number, error),

@@ -292,6 +292,7 @@ export class FakeStore {
 
   readonly #control: GroupControl = {
     openBucket: () => undefined,
+    applyEffects: () => undefined,
     dropBucket: (bucketId) => this.keyspaces.delete(bucketId),
     isBucketOpen: (bucketId) => this.keyspaces.has(bucketId),
     clearAllBuckets: () => {

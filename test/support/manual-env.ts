@@ -17,6 +17,7 @@ import type {
   Listener,
   Network,
   Timer,
+  Watchdog,
 } from '../../src/env/env.js';
 
 interface ManualTimer extends Timer {
@@ -208,6 +209,15 @@ export function quietDisk(seed = 'quiet'): Disk {
   return disk.view(new SimulatedProcess(0));
 }
 
+/** Time stands still, so no script is slow. */
+export const TIMELESS: Watchdog = {
+  nowMs: () => 0,
+  run(_limitMs, work) {
+    work();
+    return 'done';
+  },
+};
+
 export interface ManualEnv extends Env {
   readonly clock: ManualClock;
   readonly network: ManualNetwork;
@@ -219,5 +229,6 @@ export function manualEnv(seed = 'manual', disk: Disk = quietDisk(seed)): Manual
     random: new SeededRandom(seed),
     disk,
     network: new ManualNetwork(),
+    watchdog: TIMELESS,
   };
 }

@@ -13,6 +13,7 @@ import { Scheduler } from '../../sim/scheduler.js';
 import { Trace } from '../../sim/trace.js';
 import { invariant } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { SILENT_LOGGER } from '../../src/base/logger.js';
 import { NodeLevel } from '../../src/base/node-level.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import type { ClusterMap } from '../../src/cluster/map.js';
@@ -23,6 +24,7 @@ import { openLog } from '../../src/log/write-ahead-log.js';
 import { MESSAGE } from '../../src/peers/frame.js';
 import { PeerHub } from '../../src/peers/peer-hub.js';
 import { HeartbeatPace } from '../../src/protocol/heartbeat-pace.js';
+import { BusyNotices } from '../../src/replication/busy-notices.js';
 import { Checkpointer } from '../../src/replication/checkpointer.js';
 import { AMPLE_ROOM } from '../../src/replication/disk-room.js';
 import { DataReplica } from '../../src/replication/log/data-replica.js';
@@ -37,6 +39,7 @@ import { MovePace } from '../../src/replication/log/slot-moves/move-pace.js';
 import { MoveRounds } from '../../src/replication/log/slot-moves/move-rounds.js';
 import { SLOT_TRANSFER_KINDS } from '../../src/replication/log/slot-transfer-codec.js';
 import { Pump } from '../../src/replication/pump.js';
+import { ScriptWatch } from '../../src/replication/script-watch.js';
 import type { Reply } from '../../src/store/reply.js';
 import { createStateMachine } from '../../src/store/state-machine.js';
 import type { BucketDescription } from '../../src/store/types.js';
@@ -180,6 +183,8 @@ class Life {
         env,
         time: lonelyTime(env.clock),
         level: new NodeLevel(),
+        busy: new BusyNotices({ self: member.id, clock: env.clock, peers: this.hub, pump: this.pump }),
+        scriptWatch: new ScriptWatch(env, SILENT_LOGGER, LIMITS.scriptTimeoutMs),
         compareIntervalMs: world.compareIntervalMs,
         divergence: world.divergence,
         self: member.id,

@@ -24,6 +24,8 @@ export function routeGroups(
       clientClock: { behindClusterMs: () => 0 },
       peers,
       pump: { schedule: () => {} },
+      busy: { isBusy: () => false },
+      level: { inUse: 1 },
       known: { bucketsById: buckets },
     },
     routes: new Map(),

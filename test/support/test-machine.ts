@@ -1,6 +1,7 @@
 /** A state machine under test: entries are built as a leader would, and indexes and sequences count by themselves. */
 import { ByteReader } from '../../src/base/bytes.js';
 import { invariant } from '../../src/base/errors.js';
+import { NodeLevel } from '../../src/base/node-level.js';
 import { PartsWriter } from '../../src/base/parts-writer.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import type { Engine } from '../../src/engine/types.js';
@@ -57,10 +58,16 @@ export class TestMachine {
       slots?: readonly SlotRange[];
       engine?: () => Engine;
       buckets?: readonly BucketDescription[];
+      nodeLevel?: NodeLevel;
     } = {},
   ) {
     this.engines = new TestEngines(options.engine);
-    this.machine = createStateMachine({ group: 1, slots: options.slots ?? ALL_SLOTS, engines: this.engines });
+    this.machine = createStateMachine({
+      group: 1,
+      slots: options.slots ?? ALL_SLOTS,
+      engines: this.engines,
+      nodeLevel: options.nodeLevel ?? new NodeLevel(),
+    });
     for (const bucket of options.buckets ?? [bucketOf(0)])
       this.control('quoin.open-bucket', encodeBucket(bucket));
   }

@@ -6,6 +6,7 @@ import type { ServedNode } from '../../embed/serve.js';
 import type { NodeChoice, NodeConfiguration } from '../../server/configuration/index.js';
 import { isRepairable } from '../../server/damaged-store.js';
 import type { NodeServer } from '../../server/types.js';
+import { isPlace } from '../../store/skipped-commands.js';
 import { loadConfiguration } from '../configuration.js';
 import { failureLine } from '../failure.js';
 import { type CliContext, printJson, printLine } from '../io.js';
@@ -23,6 +24,7 @@ interface StartOptions {
   readonly dbLocation?: string;
   readonly dbType?: string;
   readonly acceptCopy?: boolean;
+  readonly skipCommand?: readonly string[];
   readonly join?: string;
   readonly token?: string;
   readonly rejoin?: string;
@@ -57,6 +59,16 @@ function contactsOf({ join }: StartOptions): readonly string[] | undefined {
       `--join ${wrong}: must be host:port, where a node of the cluster listens for its peers`,
     );
   return addresses;
+}
+
+function parseSkippedCommands({ skipCommand }: StartOptions): ReadonlySet<string> | undefined {
+  const wrong = skipCommand?.find((place) => !isPlace(place));
+  if (wrong !== undefined)
+    throw new QuoinError(
+      'USAGE',
+      `--skip-command ${wrong}: must be log:index:position, as in the error that names the command`,
+    );
+  return skipCommand && new Set(skipCommand);
 }
 
 /** Translates options into keys of the configuration. `--set` takes precedence for the same key. */
@@ -146,6 +158,10 @@ export function addStartCommand(program: Command, context: CliContext): void {
       '--accept-copy',
       'take over a copy of the data directory of another node; the keys of this node come from there as they are now',
     )
+    .option(
+      '--skip-command <place...>',
+      'do not apply a logged command that stops every node; give all nodes the place that their error names',
+    )
     .option('--set <key=value...>', 'change a key of the configuration')
     .option(
       '--restart',
@@ -154,6 +170,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
     .option('--json', 'print the ready line as JSON')
     .addHelpText('after', EXAMPLES)
     .action(async (options: StartOptions) => {
+      const skippedCommands = parseSkippedCommands(options);
       const { configuration, warnings } = loadConfiguration(
         await fileOf(options),
         overridesOf(options),
@@ -186,7 +203,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
       const run = async (current: NodeConfiguration): Promise<void> => {
         const { serveNode } = await import('../../embed/serve.js');
         const serve = async (acceptsCopy = false): Promise<ServedNode | undefined> => {
-          const starting = serveNode(current, logger, { acceptsCopy, waitsForRoom: true });
+          const starting = serveNode(current, logger, { acceptsCopy, waitsForRoom: true, skippedCommands });
           const started = await Promise.race([starting, stopAsked]);
           // When the command is asked to stop during the start, the node is stopped as soon as it has started, if the process
           // still exists then.

@@ -5,6 +5,7 @@ import { RealClock } from './clock.js';
 import { RealDisk } from './disk.js';
 import { type ClientOffer, GrpcNetwork } from './grpc-network.js';
 import { RealRandom } from './random.js';
+import { RealWatchdog } from './watchdog.js';
 
 /** `offer`: services for gRPC clients on the port that nodes use among themselves. `security`: TLS between nodes. */
 export function realEnv(
@@ -16,5 +17,6 @@ export function realEnv(
     random: new RealRandom(),
     disk: new RealDisk(),
     network: new GrpcNetwork(offer, security),
+    watchdog: new RealWatchdog(),
   };
 }

@@ -304,6 +304,8 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#lastTickMs = this.#nowMs;
     const beatMs =
       pace?.latest(this.#nowMs) ?? Math.floor(this.#nowMs / heartbeatIntervalMs) * heartbeatIntervalMs;
+    const { isBusy } = this.#options;
+    if (isBusy !== undefined) this.#presence.excuse(isBusy, this.#nowMs);
     const hasTakenOver = this.#presence.tick(
       this.#nowMs,
       this.isVoter && !this.#isStuck && !this.#lacksState,

@@ -85,6 +85,12 @@ export class Presence {
       for (const [member, heardMs] of heard) heard.set(member, heardMs + durationMs);
   }
 
+  /** Members that have announced that they are busy count as heard. */
+  excuse(isBusy: (member: NodeId) => boolean, nowMs: number): void {
+    for (const heard of [this.#heardMs, this.#peersMs])
+      for (const member of heard.keys()) if (isBusy(member)) heard.set(member, nowMs);
+  }
+
   isPresent(member: NodeId): boolean {
     return this.#isHeard(member, this.#heardMs);
   }

@@ -251,6 +251,8 @@ export class RaftCore implements LogCore {
     if (state.role === 'leader') this.#replication.tick(mayTimeOut);
     else {
       this.#forwarded.expire();
+      if (state.leader !== undefined && state.options.isBusy?.(state.leader) === true)
+        state.stoodStill(Math.max(0, state.nowMs - state.lastLeaderContactMs));
       if (mayTimeOut) this.#election.tick();
     }
   }

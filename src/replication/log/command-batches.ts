@@ -5,22 +5,31 @@
  * - commands enter the log in the order in which they were collected. While a batch waits for room in the log, no later one is
  *   proposed;
  * - a batch has the group's time at its proposal. If there was no room, it gets the time of the later attempt;
- * - all replicas carry out an entry without a pause, so the scripts of one entry take little longer than a single one may
+ * - from level 2 on, a script and all commands behind it wait in a queue (`script-queue.ts`). An entry with the effects of scripts
+ *   keeps the time of its trial, and nothing else is proposed until it is applied;
+ * - at level 1 all replicas run the scripts of an entry without a pause, so together they take little longer than a single one may
  *   (`script-costs.ts`).
  */
 
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
+import type { Env } from '../../env/env.js';
 import type { WriteAheadLog } from '../../log/types.js';
 import type { LogCore, LogEntry } from '../../protocol/log-core.js';
+import { integerText } from '../../store/arguments.js';
 import { BatchBuilder, stampAgain } from '../../store/batch.js';
 import type { CommandDefinition } from '../../store/command.js';
-import type { Pump, Pumped } from '../pump.js';
+import { quoinGuard, REPLY_NOT_LOGGED, TRIAL_OUTDATED } from '../../store/commands/quoin-effects.js';
+import type { Reply } from '../../store/reply.js';
+import { EFFECTS_LEVEL, mayRunScript } from '../../store/trial/runs-script.js';
+import type { Pump } from '../pump.js';
+import type { LoggedCommand } from './entry-trial.js';
 import type { LogBuckets } from './log-buckets.js';
 import type { LogTime } from './log-time.js';
 import type { PendingRequest, Refusal } from './pending.js';
 import type { BatchUpkeep, RetentionUpkeep } from './retention-upkeep.js';
 import { FULL_ENTRY_MS, ScriptCosts } from './script-costs.js';
+import { ScriptQueue, type ScriptReplica } from './script-queue.js';
 import type { WriteHold } from './write-hold.js';
 
 /** The commands for one entry. */
@@ -31,6 +40,8 @@ interface GatheredBatch {
   /** Buckets that the commands change. */
   readonly bucketIds: ReadonlySet<number>;
   readonly hasScripts: boolean;
+  /** For an entry from a trial, the commands behind its guard. */
+  readonly tried?: readonly LoggedCommand[] | undefined;
 }
 
 /** A batch without room in the log until other entries are committed. */
@@ -46,9 +57,13 @@ interface ProposedBatch extends GatheredBatch {
 }
 
 /** The replica whose log gets the batches. */
-export interface BatchingReplica extends Pumped {
+export interface BatchingReplica extends ScriptReplica {
   readonly core: Pick<LogCore, 'propose'>;
-  readonly host: { readonly log: Pick<WriteAheadLog, 'awaitTurn'>; readonly pump: Pick<Pump, 'markDirty'> };
+  readonly host: ScriptReplica['host'] & {
+    readonly env: Pick<Env, 'clock'>;
+    readonly log: Pick<WriteAheadLog, 'awaitTurn'>;
+    readonly pump: Pick<Pump, 'markDirty'>;
+  };
 }
 
 /** What decides when batches may enter the log, and what else follows from them. */
@@ -56,7 +71,7 @@ export interface BatchParts {
   readonly time: Pick<LogTime, 'mayStamp' | 'stamp'>;
   readonly level: Pick<NodeLevel, 'inUse'>;
   readonly hold: WriteHold;
-  readonly upkeep: Pick<RetentionUpkeep, 'take' | 'settle'>;
+  readonly upkeep: Pick<RetentionUpkeep, 'take' | 'settle' | 'admitEffects'>;
   readonly buckets: Pick<LogBuckets, 'forget'>;
 }
 
@@ -78,22 +93,49 @@ export class CommandBatches {
   /** Proposed batches that are not applied yet, in their order. */
   #proposed: ProposedBatch[] = [];
   #nextProposed = 0;
+  readonly #queue: ScriptQueue;
+  /** Whether an entry from a trial is being built, waits for room, or is not applied yet. */
+  #isTrialOpen = false;
 
   constructor(replica: BatchingReplica, parts: BatchParts) {
     this.#replica = replica;
     this.#parts = parts;
+    this.#queue = new ScriptQueue(replica, parts.upkeep);
+  }
+
+  /** Returns whether the leader runs a command in a trial, and logs its effects. */
+  isEvaluated(definition: CommandDefinition, args: readonly Buffer[]): boolean {
+    return this.#parts.level.inUse >= EFFECTS_LEVEL && mayRunScript(definition, args);
+  }
+
+  get #isQueueing(): boolean {
+    return this.#isTrialOpen || !this.#queue.isEmpty;
   }
 
   /** Adds a client's command, or the one that replaces it in the log. */
   add(request: PendingRequest, definition: CommandDefinition, args: readonly Buffer[]): void {
-    this.#builder.add(request.stamp, request.bucketId, definition, args);
-    if (definition.isWrite) this.#bucketIds.add(request.bucketId);
+    const { bucketId } = request;
+    if (this.#isQueueing || this.isEvaluated(definition, args)) {
+      this.#queue.add({ bucketId, definition, args }, request);
+      return;
+    }
+    this.#builder.add(
+      request.stamp,
+      bucketId,
+      definition,
+      this.#replica.machine.scripts.argumentsForLog(definition, args),
+    );
+    if (definition.isWrite) this.#bucketIds.add(bucketId);
     this.#scriptsMs += this.#costs.expectedMs(request);
     this.#requests.push(request);
   }
 
   /** Adds a command of the node itself. */
   addControl(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): void {
+    if (this.#isQueueing) {
+      this.#queue.add({ bucketId, definition, args }, undefined);
+      return;
+    }
     this.#builder.addControl(bucketId, definition, args);
     this.#bucketIds.add(bucketId);
     this.#requests.push(undefined);
@@ -106,11 +148,11 @@ export class CommandBatches {
 
   /** Whether there is anything to propose. */
   get isWaiting(): boolean {
-    return this.#builder.commandCount > 0 || this.#delayed.length > 0;
+    return this.#builder.commandCount > 0 || this.#delayed.length > 0 || !this.#queue.isEmpty;
   }
 
   get requestCount(): number {
-    let count = this.#requests.length;
+    let count = this.#requests.length + this.#queue.length;
     for (const { requests } of this.#delayed) count += requests.length;
     for (let i = this.#nextProposed; i < this.#proposed.length; i++)
       count += this.#proposed[i]!.requests.length;
@@ -119,13 +161,17 @@ export class CommandBatches {
 
   /** Size of the collected commands and of the waiting batches. */
   get sizeBytes(): number {
-    return this.#builder.sizeBytes + this.#delayedBytes;
+    return this.#builder.sizeBytes + this.#delayedBytes + this.#queue.sizeBytes;
   }
 
   /** Proposes the batches that are due. */
   propose(nowMs: number): void {
     if (this.#delayed.length > 0) this.#proposeDelayed(nowMs);
-    if (!this.#isDue(nowMs)) return;
+    if (this.#isDue(nowMs)) this.#proposeCollected(nowMs);
+    else if (!this.#queue.isEmpty && this.#isQueueDue(nowMs)) this.#proposeQueued(nowMs);
+  }
+
+  #proposeCollected(nowMs: number): void {
     const requests = this.#requests;
     const bucketIds = this.#bucketIds;
     const hasScripts = this.#scriptsMs > 0;
@@ -133,7 +179,57 @@ export class CommandBatches {
     this.#bucketIds = new Set();
     this.#scriptsMs = 0;
     const payload = this.#builder.take(this.#parts.time.stamp(nowMs), this.#parts.level.inUse);
-    const batch = { payload, requests, bucketIds, hasScripts, upkeep: this.#parts.upkeep.take() };
+    this.#enterOrDelay(
+      { payload, requests, bucketIds, hasScripts, upkeep: this.#parts.upkeep.take() },
+      nowMs,
+    );
+  }
+
+  #isQueueDue(nowMs: number): boolean {
+    const { time, hold } = this.#parts;
+    const isFirst =
+      this.#builder.commandCount === 0 && this.#delayed.length === 0 && this.#proposed.length === 0;
+    return isFirst && time.mayStamp(nowMs) && !hold.isHolding(nowMs);
+  }
+
+  #proposeQueued(nowMs: number): void {
+    const { time, level } = this.#parts;
+    const timeMs = time.stamp(nowMs);
+    // Requests that arrive from the callbacks of rejected ones must not overtake this entry.
+    this.#isTrialOpen = true;
+    const lengthBefore = this.#queue.length;
+    const { commands, guardVersion } = this.#queue.take(timeMs);
+    const tried = guardVersion === undefined || commands.length === 0 ? undefined : commands;
+    this.#isTrialOpen = tried !== undefined;
+    if (commands.length === 0) {
+      // A trial has taken place, and the next one need not wait for anything.
+      if (guardVersion !== undefined || this.#queue.length < lengthBefore)
+        this.#replica.host.pump.markDirty(this.#replica);
+      return;
+    }
+    const requests: (PendingRequest | undefined)[] = [];
+    const bucketIds = new Set<number>();
+    if (guardVersion !== undefined) {
+      this.#builder.addControl(0, quoinGuard, [integerText(guardVersion)]);
+      requests.push(undefined);
+    }
+    for (const { queued, definition, args } of commands) {
+      const { request, bucketId } = queued;
+      if (request === undefined) this.#builder.addControl(bucketId, definition, args);
+      else this.#builder.add(request.stamp, bucketId, definition, args);
+      if (queued.definition.isWrite) bucketIds.add(bucketId);
+      requests.push(request);
+    }
+    const payload = this.#builder.take(timeMs, level.inUse);
+    // The commands of a trial may return to the queue, so each keeps its own reservation.
+    const upkeep = tried === undefined ? commands.flatMap(({ queued }) => queued.upkeep ?? []) : undefined;
+    const batch = { payload, requests, bucketIds, hasScripts: false, upkeep, tried };
+    // A trial can take seconds.
+    this.#enterOrDelay(batch, this.#replica.host.env.clock.monotonicMs());
+  }
+
+  #enterOrDelay(batch: DelayedBatch, nowMs: number): void {
+    const { payload } = batch;
     const refusal = this.#delayed.length > 0 ? 'overloaded' : this.#enter(batch, nowMs);
     if (refusal === undefined) return;
     if (refusal === 'overloaded' && this.#delayedBytes + payload.length <= LIMITS.maxDelayedBytes) {
@@ -166,10 +262,17 @@ export class CommandBatches {
     return true;
   }
 
-  #giveBack({ requests, upkeep }: GatheredBatch, refusal: Refusal): void {
-    if (upkeep !== undefined) this.#parts.upkeep.settle(upkeep);
+  #giveBack({ requests, upkeep, tried }: GatheredBatch, refusal: Refusal): void {
+    if (tried !== undefined) this.#isTrialOpen = false;
+    // Commands that wait behind the batch must not overtake it.
+    const behind = refusal === 'overloaded' ? [] : this.#queue.remove();
+    for (const reserved of [
+      upkeep,
+      ...[...(tried ?? []).map(({ queued }) => queued), ...behind].map((each) => each.upkeep),
+    ])
+      if (reserved !== undefined) this.#parts.upkeep.settle(reserved);
     this.#parts.buckets.forget();
-    for (const request of requests) request?.refuse(refusal);
+    for (const request of [...requests, ...behind.map((each) => each.request)]) request?.refuse(refusal);
   }
 
   #proposeDelayed(nowMs: number): void {
@@ -177,7 +280,7 @@ export class CommandBatches {
     while (this.#delayed.length > 0) {
       if (!time.mayStamp(nowMs) || hold.isHolding(nowMs)) return;
       const batch = this.#delayed[0]!;
-      stampAgain(batch.payload, time.stamp(nowMs));
+      if (batch.tried === undefined) stampAgain(batch.payload, time.stamp(nowMs));
       const refusal = this.#enter(batch, nowMs);
       if (refusal === 'overloaded') return;
       this.#delayed.shift();
@@ -215,12 +318,26 @@ export class CommandBatches {
     return batch?.index === index && batch.term === term ? batch : undefined;
   }
 
-  /** Records that the batch of an entry has been applied, and how long that took. */
-  applied({ hasScripts, requests }: ProposedBatch, tookMs: number): void {
+  /** Records that the batch of an entry has been applied, and how long that took. It completes the replies that only this node has. */
+  applied({ hasScripts, requests, upkeep, tried }: ProposedBatch, replies: Reply[], tookMs: number): void {
+    if (upkeep !== undefined) this.#parts.upkeep.settle(upkeep);
     if (hasScripts) this.#costs.note(requests, tookMs);
+    if (tried !== undefined) this.#closeTrial(tried, replies);
     if (++this.#nextProposed < this.#proposed.length) return;
     this.#proposed = [];
     this.#nextProposed = 0;
+  }
+
+  #closeTrial(tried: readonly LoggedCommand[], replies: Reply[]): void {
+    this.#isTrialOpen = false;
+    const outdated = [];
+    for (const [i, { queued, evaluation }] of tried.entries()) {
+      const reply = replies[1 + i];
+      if (reply === TRIAL_OUTDATED) outdated.push(queued);
+      else if (queued.upkeep !== undefined) this.#parts.upkeep.settle(queued.upkeep);
+      if (reply === REPLY_NOT_LOGGED && evaluation !== undefined) replies[1 + i] = evaluation.reply;
+    }
+    this.#queue.putBack(outdated);
   }
 
   /**
@@ -230,6 +347,8 @@ export class CommandBatches {
   clear(): () => void {
     const batches = this.#proposed.slice(this.#nextProposed);
     const gathered = [...this.#delayed.flatMap(({ requests }) => requests), ...this.#requests];
+    for (const { request } of this.#queue.remove()) gathered.push(request);
+    this.#isTrialOpen = false;
     this.#delayed = [];
     this.#delayedBytes = 0;
     this.#proposed = [];

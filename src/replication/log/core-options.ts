@@ -22,6 +22,10 @@ export function coreOptionsOf(host: ReplicaHost, start: ReplicaStart, groupLog: 
   const { group, appliedIndex, snapshotIndex = 0, founders, isNewcomer, isDecidedByHand = false } = start;
   const member = memberIds.memberOf(host.self);
   const isReserve = (candidate: MemberId): boolean => group !== MAP_GROUP && memberIds.isLogMember(candidate);
+  const isBusy = (candidate: MemberId): boolean => {
+    const node = memberIds.nodeOf(candidate);
+    return node !== undefined && host.busy.isBusy(node, env.clock.monotonicMs());
+  };
   const mayForget = (log.syncsLater || isInDoubt) && group !== MAP_GROUP;
   return {
     id: member,
@@ -36,7 +40,10 @@ export function coreOptionsOf(host: ReplicaHost, start: ReplicaStart, groupLog: 
     electionTimeoutMs: timing.electionTimeoutMs,
     ...(isReserve(member) ? {} : { firstElectionWaitMs: firstElectionWaitMs(host, start) }),
     isReserve,
+    isBusy,
     silentMs: (candidate) => {
+      // Followers answer heartbeats, so they are silent while their leader is busy.
+      if (isBusy(candidate) || isBusy(member)) return 0;
       const node = memberIds.nodeOf(candidate);
       return node === undefined ? Number.POSITIVE_INFINITY : host.peers.undeliveredMs(node);
     },

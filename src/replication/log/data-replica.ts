@@ -25,6 +25,8 @@ import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import { encodeTick, expiryArguments } from '../../store/batch.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { firstKeyIn } from '../../store/command-keys.js';
+import { TRIAL_OUTDATED } from '../../store/commands/quoin-effects.js';
+import { quoinEvalRo } from '../../store/commands/quoin-eval-ro.js';
 import { registeredCommand } from '../../store/registry.js';
 import { replicasAwaited } from '../../store/replication/primary.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
@@ -39,20 +41,25 @@ import {
 } from '../../store/slots/slot-entries.js';
 import { SLOT_MISSING, SLOT_MOVED } from '../../store/state-machine.js';
 import { ClockDifference, concernsTimes, translateTimes } from '../../store/times-of-day.js';
+import { isGuarded } from '../../store/trial/entry-guard.js';
+import { EFFECTS_LEVEL } from '../../store/trial/runs-script.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from '../../store/types.js';
 import type { GroupNote } from '../group-note.js';
+import type { ScriptWatch } from '../script-watch.js';
 import { AnswerGate } from './answer-gate.js';
 import { CommandBatches } from './command-batches.js';
 import { ExpiryUpkeep } from './expiry-upkeep.js';
 import { GroupRoom } from './group-room.js';
 import { LogBuckets } from './log-buckets.js';
 import { LogTime } from './log-time.js';
+import { announceLongEntry } from './long-entries.js';
 import { OpenCuts } from './open-cuts.js';
 import { type PendingRequest, TranslatedRequest } from './pending.js';
 import { RecordRepair } from './record-repair.js';
 import { Replica } from './replica.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 import { type KeyAtVersion, RetentionUpkeep } from './retention-upkeep.js';
+import { readWithScript } from './script-reads.js';
 import { type DivergenceListener, SlotComparison } from './slot-comparison.js';
 import { SlotFetcher } from './slot-fetcher.js';
 import { SlotGiver } from './slot-giver.js';
@@ -67,6 +74,7 @@ export interface DataReplicaHost extends ReplicaHost {
   readonly slots: SlotMoverHost;
   readonly time: ClusterTime;
   readonly level: NodeLevel;
+  readonly scriptWatch: ScriptWatch;
   /** The interval at which members of a group compare their slots; 0: never. */
   readonly compareIntervalMs: number;
   readonly divergence: DivergenceListener;
@@ -75,6 +83,9 @@ export interface DataReplicaHost extends ReplicaHost {
 
 /** An entry that raises the level of an idle log is proposed again after this time, in case it was lost. */
 const RAISE_AGAIN_MS = 1000;
+
+/** Where all members propose, they leave that to the leader for this time after a script. */
+const VIA_LEADER_MS = 10_000;
 
 const DENY = registeredCommand('quoin.deny');
 
@@ -106,6 +117,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   readonly #slotWitnesses: SlotWitnesses;
   #haveSlotsChanged = false;
   #nextRaiseMs = 0;
+  #lastScriptMs = Number.NEGATIVE_INFINITY;
   /** The state as of this entry showed everything that was acknowledged until then. */
   #confirmed = { index: 0, atMs: Number.NEGATIVE_INFINITY, atWallMs: 0 };
 
@@ -270,8 +282,11 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   override applyCommitted(): void {
+    const appliedBefore = this.appliedIndex;
     super.applyCommitted();
     if (this.failed) return;
+    // Commands that were collected in the meantime can be proposed now.
+    if (this.appliedIndex > appliedBefore && this.#batches.isWaiting) this.host.pump.markDirty(this);
     this.#gate?.release();
     if (this.#haveSlotsChanged) this.#slotsChanged();
     this.guard(() => this.slotFetcher.applied());
@@ -373,6 +388,20 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.host.pump.markDirty(this);
   }
 
+  get isLogApplied(): boolean {
+    if (!this.isReady) return false;
+    // Where all members propose, the log never stands still. The guard of the entry finds out what came in between.
+    return this.core.shared === undefined ? this.status().lastIndex <= this.appliedIndex : !this.applyBacklog;
+  }
+
+  noteScript(nowMs: number): void {
+    this.#lastScriptMs = nowMs;
+  }
+
+  hasRecentScripts(nowMs: number): boolean {
+    return nowMs - this.#lastScriptMs < VIA_LEADER_MS;
+  }
+
   get pendingRequests(): number {
     return this.#batches.requestCount + this.#gatheredReads.length;
   }
@@ -468,14 +497,17 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
       return;
     }
     const request = this.#onLogTime(asked);
-    const reply = this.machine.read(
-      request.definition,
-      request.bucketId,
-      request.args,
-      this.machine.logTimeMs,
-    );
+    const reply = this.#read(request, this.machine.logTimeMs);
     if (reply === CLOCK_BEHIND || this.#isMoved(request, reply)) request.refuse('not-leader');
     else request.answer(reply);
+  }
+
+  /** Returns `CLOCK_BEHIND` when the read has to go through the log. */
+  #read(request: PendingRequest, nowMs: number): Reply | typeof CLOCK_BEHIND {
+    const { definition, bucketId, args } = request;
+    if (definition !== quoinEvalRo || this.host.level.inUse < EFFECTS_LEVEL)
+      return this.machine.read(definition, bucketId, args, nowMs);
+    return readWithScript(this.machine, this.host.scriptWatch, request, nowMs);
   }
 
   protected override proposeGathered(nowMs: number): void {
@@ -502,6 +534,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   protected override mayApply({ payload }: LogEntry): boolean {
+    if (!isSlotEntry(payload)) return announceLongEntry(this, payload);
     const adoption = readAdoption(payload);
     if (adoption === undefined) return true;
     this.#slotIntake.prepareAdoption(adoption);
@@ -529,28 +562,26 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     if (this.#upkeep.isNeeded) this.#noteUseTime();
     const { clock } = this.host.env;
     const beganMs = clock.monotonicMs();
+    if (this.core.shared !== undefined && isGuarded(entry.payload)) this.noteScript(beganMs);
     const replies = this.machine.apply(entry.index, entry.payload, batch !== undefined);
     const tookMs = clock.monotonicMs() - beganMs;
     this.entriesApplied++;
     if (this.#upkeep.isNeeded) this.#upkeep.tidy();
     if (batch === undefined) return;
-    if (batch.upkeep !== undefined) this.#upkeep.settle(batch.upkeep);
-    this.#batches.applied(batch, tookMs);
+    this.#batches.applied(batch, replies, tookMs);
     batch.cut?.(true);
     const { requests } = batch;
     invariant(replies.length === requests.length, `entry ${entry.index} answers each of its commands`);
     this.#gate?.applied(entry.index, batch.bucketIds);
     for (let i = 0; i < requests.length; i++) {
       const request = requests[i];
-      if (request === undefined) continue;
+      if (request === undefined || replies[i] === TRIAL_OUTDATED) continue;
       if (this.#isMoved(request, replies[i]!))
         request.refuse(replies[i] === SLOT_MISSING && request.definition.isWrite ? 'missing' : 'moved');
       else if (replies[i] === SOURCE_FORGOTTEN) this.#takeAgain(request);
       else this.#answer(request, replies[i]!, entry.index);
     }
     this.#buckets.applied();
-    // Commands that were collected in the meantime can be proposed now.
-    if (this.#batches.isWaiting) this.host.pump.markDirty(this);
   }
 
   override serveRead(request: PendingRequest): void {
@@ -564,7 +595,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     }
     if (this.#upkeep.isNeeded) this.#noteUseTime();
     const nowMs = this.#time.at(this.host.env.clock.monotonicMs());
-    const reply = this.machine.read(definition, bucketId, args, nowMs);
+    const reply = this.#read(request, nowMs);
     if (reply !== CLOCK_BEHIND) {
       if (this.#isMoved(request, reply)) request.refuse('moved');
       else if (this.#gate === undefined) this.#openCuts.answer(request, reply);
@@ -685,7 +716,11 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
 
   #takeForLog(request: PendingRequest): void {
     if (this.#upkeep.isNeeded || this.machine.isFull(request.bucketId)) {
-      const admission = this.#upkeep.admit(request, this.#noteUseTime());
+      const admission = this.#upkeep.admit(
+        request,
+        this.#noteUseTime(),
+        this.#batches.isEvaluated(request.definition, request.args),
+      );
       if (admission === 'overloaded') {
         request.refuse('overloaded');
         return;
@@ -714,7 +749,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   #addToLog(request: PendingRequest, definition: CommandDefinition, args: readonly Buffer[]): void {
-    this.#batches.add(request, definition, this.machine.scripts.argumentsForLog(definition, args));
+    this.#batches.add(request, definition, args);
     if (this.#batches.isFull) this.proposeGathered(this.host.env.clock.monotonicMs());
   }
 }

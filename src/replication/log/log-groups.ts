@@ -16,6 +16,7 @@ import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { StoredHistories } from '../../store/feed/stored-histories.js';
+import type { RecentReplies } from '../../store/recent-replies.js';
 import type { ReplicationName } from '../../store/replication/index.js';
 import type { ScriptNode } from '../../store/scripts/script-node.js';
 import { SlotHolders } from '../../store/slots/slot-holders.js';
@@ -83,6 +84,8 @@ export interface LogsHost
   /** Absent where replicas run without a whole node. */
   readonly scriptNode?: ScriptNode;
   readonly histories: StoredHistories;
+  readonly recentReplies: RecentReplies;
+  readonly skippedCommands: ReadonlySet<string> | undefined;
   readonly leaders: Leaders;
   readonly clientClock: ClientClock;
   readonly membership: Pick<Membership, 'reachable'>;
@@ -237,6 +240,7 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   tick(nowMs: number): void {
+    this.host.recentReplies.expire(nowMs);
     for (const replica of this.replicas.values()) replica.tick(nowMs);
     this.#keepMembers(nowMs);
     this.#stateReports.tick(this.allData(), nowMs);
@@ -437,6 +441,7 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   peerDead(peer: NodeId): void {
+    this.host.busy.peerDead(peer);
     for (const replica of this.replicas.values()) replica.peerDead(peer);
     this.peerReset(peer);
   }
@@ -463,6 +468,8 @@ export class LogGroups implements ReplicationRuntime {
       copies: this.#logs.copies,
       histories: this.host.histories,
       nodeLevel: this.host.level,
+      recentReplies: this.host.recentReplies,
+      skippedCommands: this.host.skippedCommands,
     });
     machine.scripts.node = this.host.scriptNode;
     return new DataReplica(

@@ -9,11 +9,13 @@
  * - a request is completed exactly once: with its answer, or after the deadline with an error that says whether it may have
  *   happened;
  * - a request whose slot moves to another group waits for the map that names the new owner, and is sent there with the same
- *   session and sequence number, before all later requests for that slot and without delaying those for other slots.
+ *   session and sequence number, before all later requests for that slot and without delaying those for other slots;
+ * - a script is not sent to a third leader after two have fallen silent with it, because it may be the cause.
  */
 
 import { placesOf } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
+import type { NodeLevel } from '../../base/node-level.js';
 import { PartsWriter } from '../../base/parts-writer.js';
 import { SLOT_COUNT, slotOfToken } from '../../base/slots.js';
 import type { KnownMap } from '../../cluster/known-map.js';
@@ -26,7 +28,9 @@ import { slotOfKeys } from '../../store/command-keys.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
 import { isBounded } from '../../store/retention.js';
 import { SLOT_MOVED } from '../../store/state-machine.js';
+import { EFFECTS_LEVEL, mayRunScript } from '../../store/trial/runs-script.js';
 import type { SessionStamp } from '../../store/types.js';
+import type { BusyNotices } from '../busy-notices.js';
 import type { ClientClock } from '../client-clock.js';
 import type { Pump } from '../pump.js';
 import type { Request } from '../request.js';
@@ -43,6 +47,15 @@ const RESEND_MS = 2000;
 const MOST_REPEATS = 4;
 /** Interval at which requests whose slots are moving are tried again. */
 const MOVING_RETRY_MS = 200;
+/** The most that announced work of a leader adds to the deadline of one request. The limit ensures that the request ends. */
+const MAX_POSTPONED_MS = 2 * LIMITS.maxScriptTimeoutMs;
+/** A leader that was replaced while it had been quiet for this long did not hand over by choice. */
+const SILENT_MS = 100;
+const MAX_SILENT_LEADERS = 2;
+const SILENCED_LEADERS = ErrorReply.of(
+  'OUTCOME_UNKNOWN',
+  'two leaders fell silent while they had this script; it may have run',
+);
 
 function sizeOf(args: readonly Buffer[]): number {
   let sizeBytes = 0;
@@ -60,6 +73,8 @@ export type RouteGroups = Pick<LogGroups, 'member' | 'requestsForwarded'> & {
     readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
     readonly peers: PeerHub;
     readonly pump: Pick<Pump, 'schedule'>;
+    readonly busy: Pick<BusyNotices, 'isBusy'>;
+    readonly level: Pick<NodeLevel, 'inUse'>;
     readonly known: Pick<KnownMap, 'bucketsById'>;
   };
   readonly replicaReads: Pick<ReplicaReads, 'ask'>;
@@ -84,12 +99,18 @@ class RoutedRequest implements PendingRequest, SessionStamp {
    * gets this time again.
    */
   transferMs = 0;
+  /** The time for which the leader was busy with announced work while the request waited. */
+  postponedMs = 0;
+  /** The leaders that were replaced because they fell silent while they had the request. */
+  silentLeaders = 0;
   /** The number of the route's transfer in which the request was first sent. */
   firstTransfer = 0;
   acknowledgedBelow = 0;
   readonly #route: LogRoute;
   /** The node that has the request; undefined: it still has to be sent. */
   sentTo: NodeId | undefined;
+  /** The peer that got the latest attempt, also after its link has broken. */
+  lastSentTo: NodeId | undefined;
   sentAtMs = 0;
   /** For a large request that the leader gave back: it is not sent to the same leader again before this time. */
   retryAtMs = 0;
@@ -185,6 +206,9 @@ export class LogRoute {
   #transfers = 0;
   /** Whether this node's replica proposes requests even while another member leads. */
   #isAcceptedHere = false;
+  /** Whether requests go to the leader all the same, because the log has scripts. */
+  #isViaLeader = false;
+  #tickedAtMs = 0;
   /** Requests in order, starting with the sequence number `#base`. Finished ones stay until all earlier ones are finished. */
   #window: RoutedRequest[] = [];
   #head = 0;
@@ -272,7 +296,7 @@ export class LogRoute {
   }
 
   #handOver(routed: RoutedRequest, route: LogRoute): void {
-    const { session, sequence, stamp, outcomeUnknown, deadlineMs } = routed;
+    const { session, sequence, stamp, outcomeUnknown, deadlineMs, postponedMs } = routed;
     // The next group knows which requests the previous one remembered, so the same `acknowledgedBelow` applies to it.
     const acknowledgedBelow = this.#window[this.#head]!.sequence;
     routed.isHandedOver = true;
@@ -284,7 +308,7 @@ export class LogRoute {
         completion: { complete: (reply) => routed.answer(reply) },
       },
       this.#host.env.clock.monotonicMs(),
-      deadlineMs,
+      deadlineMs + postponedMs,
       outcomeUnknown,
     );
   }
@@ -292,10 +316,24 @@ export class LogRoute {
   /** Records the group's leader as of a term; undefined: it has none. */
   noteLeader(leader: NodeId | undefined, term: number): void {
     if (term === this.#term && leader === this.#leader) return;
+    if (this.#leader !== undefined && leader !== this.#leader) this.#noteSilence(this.#leader);
     this.#term = term;
     this.#leader = leader;
     if (leader !== undefined) this.#transfers++;
     this.#sendAnew();
+  }
+
+  #noteSilence(leader: NodeId): void {
+    const { self, peers } = this.#host;
+    if (
+      leader === self ||
+      this.inflight === 0 ||
+      (peers.connected(leader) && peers.silentMs(leader) < SILENT_MS)
+    )
+      return;
+    for (const routed of this.#window.slice(this.#head))
+      if (routed.lastSentTo === leader && mayRunScript(routed.definition, routed.args))
+        routed.silentLeaders++;
   }
 
   /** Records whether this node's replica proposes requests even while another member leads. */
@@ -345,6 +383,9 @@ export class LogRoute {
   tick(nowMs: number): void {
     if (this.#movingSlots.size > 0 && nowMs >= this.#nextTryMs) this.followSlots();
     if (this.#leader !== undefined) this.#ledAtMs = nowMs;
+    const { busy, self } = this.#host;
+    if (busy.isBusy(this.#leader ?? self, nowMs) || busy.isBusy(self, nowMs)) this.#postpone(nowMs);
+    this.#tickedAtMs = nowMs;
     while (this.#head < this.#window.length) {
       const routed = this.#window[this.#head]!;
       if (!routed.done && this.#endOf(routed, nowMs) > nowMs) break;
@@ -362,8 +403,21 @@ export class LogRoute {
     this.#redispatch();
   }
 
+  /** Stops the clocks of deadlines and resends for the time since the last tick. */
+  #postpone(nowMs: number): void {
+    for (let i = this.#head; i < this.#window.length; i++) {
+      const routed = this.#window[i]!;
+      const sinceMs = Math.max(this.#tickedAtMs, routed.sentAtMs);
+      const delayMs = Math.min(nowMs - sinceMs, MAX_POSTPONED_MS - routed.postponedMs);
+      routed.postponedMs += delayMs;
+      routed.sentAtMs += delayMs;
+    }
+  }
+
   /** Returns when an unanswered request fails. */
-  #endOf({ deadlineMs, transferMs, firstTransfer }: RoutedRequest, nowMs: number): number {
+  #endOf(routed: RoutedRequest, nowMs: number): number {
+    const { transferMs, firstTransfer } = routed;
+    const deadlineMs = routed.deadlineMs + routed.postponedMs;
     // Votes wait for the same disks and links, so a group without a leader gets as much additional time.
     if (nowMs - this.#ledAtMs >= LIMITS.requestTimeoutMs + transferMs) return deadlineMs;
     const repeats = Math.min(Math.max(0, this.#transfers - firstTransfer), MOST_REPEATS);
@@ -527,6 +581,7 @@ export class LogRoute {
       // The request must not overtake an earlier one that waits for the same slot.
       if (this.#movingSlots.size > 0 && this.#movingSlots.has(slotOfRequest(routed.request)))
         routed.isHeld = true;
+      else if (routed.silentLeaders >= MAX_SILENT_LEADERS) routed.answer(SILENCED_LEADERS);
       else if (this.#host.known.bucketsById.has(routed.bucketId)) this.#dispatch(routed, nowMs);
       else routed.answer(this.#dropped(routed));
     }
@@ -550,8 +605,13 @@ export class LogRoute {
         return;
       }
     }
+    if (this.#isAcceptedHere && !this.#chooseProposer(routed, nowMs)) {
+      this.#waiting = true;
+      return;
+    }
     // Only the leader sees every use of a bucket with limits, and can decide which keys to remove.
-    const leader = this.#isAcceptedHere && !isBounded(request.bucket.retention) ? self : this.#leader;
+    const isProposedHere = this.#isAcceptedHere && !this.#isViaLeader && !isBounded(request.bucket.retention);
+    const leader = isProposedHere ? self : this.#leader;
     if (leader === self) {
       const replica = this.#groups.member(this.#group);
       if (replica !== undefined) {
@@ -562,12 +622,31 @@ export class LogRoute {
       }
     } else if (leader !== undefined && nowMs >= routed.retryAtMs && this.#forward(routed, leader)) {
       routed.sentTo = leader;
+      routed.lastSentTo = leader;
       this.#groups.requestsForwarded++;
       this.#host.pump.schedule();
       return;
     }
     // Later requests must not overtake this one.
     this.#waiting = true;
+  }
+
+  /**
+   * Where all members propose, the leader takes all requests while scripts are in use: the entries of others would outdate its trials.
+   * Returns false when the request must wait, because it could overtake an earlier one that has taken the other way.
+   */
+  #chooseProposer(routed: RoutedRequest, nowMs: number): boolean {
+    const replica = this.#groups.member(this.#group);
+    if (this.#host.level.inUse >= EFFECTS_LEVEL && mayRunScript(routed.definition, routed.args))
+      replica?.noteScript(nowMs);
+    const isViaLeader = replica?.hasRecentScripts(nowMs) === true;
+    if (isViaLeader === this.#isViaLeader) return true;
+    for (let i = this.#head; this.#window[i] !== routed; i++) {
+      const { done, sentTo, isHandedOver } = this.#window[i]!;
+      if (!done && sentTo !== undefined && !isHandedOver) return false;
+    }
+    this.#isViaLeader = isViaLeader;
+    return true;
   }
 
   /** Returns false when there is no link to the leader at present, or no room on it. */

@@ -4,6 +4,7 @@ import type { WriteAheadLog } from '../../log/types.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { HeartbeatPace } from '../../protocol/heartbeat-pace.js';
 import type { ConfigurationAt, LastEntry, NodeId } from '../../protocol/log-core.js';
+import type { BusyNotices } from '../busy-notices.js';
 import type { Checkpointer } from '../checkpointer.js';
 import type { DiskRoom } from '../disk-room.js';
 import type { DiskWatch } from '../disk-watch.js';
@@ -19,6 +20,7 @@ export interface ReplicaHost {
   readonly log: WriteAheadLog;
   readonly peers: PeerHub;
   readonly pump: Pump;
+  readonly busy: BusyNotices;
   readonly protocol: LogProtocol;
   readonly timing: LogTiming;
   readonly heartbeats: HeartbeatPace;

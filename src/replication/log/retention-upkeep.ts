@@ -126,9 +126,13 @@ export class RetentionUpkeep {
     return this.#machine.retention.size > 0;
   }
 
-  /** Makes room and removes idle keys before a request enters the log. `leadsForMs`: see `tick`. */
-  admit(request: PendingRequest, leadsForMs: number): Admission {
-    if (request.definition.name !== 'quoin.exec') return this.#admit(request.bucketId, [request], leadsForMs);
+  /**
+   * Makes room and removes idle keys before a request enters the log. `leadsForMs`: see `tick`. A request that `isEvaluated` in a trial
+   * gets its room afterwards, from `admitEffects`.
+   */
+  admit(request: PendingRequest, leadsForMs: number, isEvaluated: boolean): Admission {
+    if (request.definition.name !== 'quoin.exec')
+      return this.#admit(request.bucketId, [request], leadsForMs, isEvaluated);
     const transaction = parseTransaction(request.args[1] ?? NO_BYTES);
     if (transaction instanceof ErrorReply) return 'admitted';
     const byBucket = new Map<number, TriedCommand[]>();
@@ -140,7 +144,7 @@ export class RetentionUpkeep {
       else commands.push({ definition, args });
     }
     for (const [bucketId, commands] of byBucket) {
-      const admission = this.#admit(bucketId, commands, leadsForMs);
+      const admission = this.#admit(bucketId, commands, leadsForMs, isEvaluated);
       if (admission !== 'admitted') return admission;
     }
     for (const { bucketId: watchedBucket, key } of transaction.watched) {
@@ -151,7 +155,12 @@ export class RetentionUpkeep {
   }
 
   /** Commands that are executed together either all get room, or no room is made. */
-  #admit(bucketId: number, commands: readonly TriedCommand[], leadsForMs: number): Admission {
+  #admit(
+    bucketId: number,
+    commands: readonly TriedCommand[],
+    leadsForMs: number,
+    isEvaluated: boolean,
+  ): Admission {
     const mayGrow = commands.some(({ definition }) => definition.flags.includes('denyoom'));
     if (mayGrow && this.#machine.isFull(bucketId)) return 'denied';
     const keeper = this.#machine.retention.get(bucketId);
@@ -161,7 +170,7 @@ export class RetentionUpkeep {
       for (let n = 0; n < keyCount(shape, args.length); n++)
         this.#removeIfIdle(bucketId, keeper, args[keyIndex(shape, n)]!, leadsForMs);
     }
-    if (keeper.policy.maxMemoryBytes === 0 || !mayGrow) return 'admitted';
+    if (keeper.policy.maxMemoryBytes === 0 || !mayGrow || isEvaluated) return 'admitted';
     let growthBytes = growthByArguments(keeper, commands);
     let kept: ReadonlySet<string> = NO_KEYS;
     // A write that does not read stores exactly its arguments.
@@ -173,6 +182,26 @@ export class RetentionUpkeep {
       growthBytes = Math.max(growthBytes, addedBytes);
       kept = trial.read;
     }
+    return this.#reserve(bucketId, keeper, growthBytes, kept);
+  }
+
+  /** Makes room for the effects of a script, which add this many bytes to each bucket. */
+  admitEffects(growthBytes: ReadonlyMap<number, number>): Admission {
+    for (const [bucketId, bytes] of growthBytes) {
+      const keeper = this.#machine.retention.get(bucketId);
+      if (keeper === undefined || keeper.policy.maxMemoryBytes === 0 || bytes <= 0) continue;
+      const admission = this.#reserve(bucketId, keeper, bytes, NO_KEYS);
+      if (admission !== 'admitted') return admission;
+    }
+    return 'admitted';
+  }
+
+  #reserve(
+    bucketId: number,
+    keeper: RetentionKeeper,
+    growthBytes: number,
+    kept: ReadonlySet<string>,
+  ): Admission {
     if (growthBytes > keeper.policy.maxMemoryBytes) return 'denied';
     const admission = this.#makeRoom(bucketId, keeper, growthBytes, kept);
     if (admission !== 'admitted') return admission;

@@ -188,12 +188,14 @@ function slackFrom(slack: NonNullable<ConfigurationDocument['slack']>): SlackCon
 
 function limitsFrom({
   idleTimeout,
+  scriptTimeout,
   maxConnectionsPerAddress,
   maxConnectionsPerUser,
   ...limits
 }: ConfigurationDocument['limits']): NodeConfiguration['limits'] {
   return {
     ...limits,
+    scriptTimeoutMs: scriptTimeout,
     ...(maxConnectionsPerAddress === undefined ? {} : { maxConnectionsPerAddress }),
     ...(maxConnectionsPerUser === undefined ? {} : { maxConnectionsPerUser }),
     ...(idleTimeout === 0 ? {} : { idleTimeoutMs: idleTimeout }),

@@ -105,6 +105,7 @@ export function documentOf(configuration: NodeConfiguration): Section {
         ? {}
         : { maxConnectionsPerUser: limits.maxConnectionsPerUser }),
       idleTimeout: formatDuration(limits.idleTimeoutMs ?? 0),
+      scriptTimeout: formatDuration(limits.scriptTimeoutMs),
     },
     log,
     ...(security === undefined ? {} : { security: securitySection(security) }),

@@ -418,6 +418,9 @@ export const configurationSchema = z.strictObject({
       maxConnectionsPerAddress: integer(1, 1_000_000).optional(),
       maxConnectionsPerUser: integer(1, 1_000_000).optional(),
       idleTimeout: duration({ minMs: 0, maxMs: 365 * ONE_DAY_MS }).default(0),
+      scriptTimeout: duration({ minMs: 10, maxMs: LIMITS.maxScriptTimeoutMs }).default(
+        LIMITS.scriptTimeoutMs,
+      ),
     })
     .prefault({}),
   log: z

@@ -144,6 +144,8 @@ export interface NodeConfiguration {
     readonly maxConnectionsPerUser?: number;
     /** Connections of the Redis protocol are closed after being idle for this long. Absent or 0: never. */
     readonly idleTimeoutMs?: number;
+    /** A script is ended after this time. */
+    readonly scriptTimeoutMs: number;
   };
   readonly log: { readonly level: LogLevel; readonly format: 'json' | 'text' };
   /** Undefined: the node has no server for Slack. */
@@ -260,6 +262,7 @@ export function defaultConfiguration(changes: Partial<NodeConfiguration> = {}): 
     buckets: [...FIRST_BUCKETS, ...STANDING_BUCKETS],
     limits: {
       maxKeyBytes: LIMITS.maxKeyBytes,
+      scriptTimeoutMs: LIMITS.scriptTimeoutMs,
       maxValueBytes: LIMITS.maxValueBytes,
       maxConnections: LIMITS.maxConnections,
     },

@@ -19,6 +19,7 @@ import { BucketKeySpace, type KeySpaceParts } from '../key-space.js';
 import { JoinedStrings } from '../pieces/joined-strings.js';
 import { PiecedString } from '../pieces/pieced-string.js';
 import type { ElementMemory } from '../retention.js';
+import type { Effect } from '../trial/effects.js';
 import type { BucketDescription, MovedRecord } from '../types.js';
 import type { Elements } from './collection.js';
 import {
@@ -100,6 +101,13 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
   override uninstall(key: Buffer): boolean {
     if (isLeftOverKey(key)) this.garbage.invalidateMarker(key);
     return super.uninstall(key);
+  }
+
+  override applyEffect(effect: Effect): void {
+    const { key, record } = effect;
+    super.applyEffect(effect);
+    if (record !== undefined && isLeftOverKey(key) && this.isExpired(record))
+      this.#noteLeftOver(Buffer.from(key), this.version);
   }
 
   isExpiredAt(expiresAtMs: number): boolean {

@@ -1,14 +1,18 @@
 import { expect, test } from 'vitest';
+import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { CommandBatches } from '../../../src/replication/log/command-batches.js';
 import { FULL_ENTRY_MS } from '../../../src/replication/log/script-costs.js';
 import { WriteHold } from '../../../src/replication/log/write-hold.js';
+import { ScriptWatch } from '../../../src/replication/script-watch.js';
 import { quoinEval } from '../../../src/store/commands/quoin-eval.js';
 import { encodeCall } from '../../../src/store/scripts/script-call.js';
 import { hashOf } from '../../../src/store/scripts/sources.js';
+import { manualEnv } from '../../support/manual-env.js';
 import { TestRequest } from '../../support/replica-world.js';
-import { bytes } from '../../support/test-machine.js';
+import { bytes, TestMachine } from '../../support/test-machine.js';
 
+const ENV = manualEnv();
 const NOTHING = (): void => {};
 
 /** A log in which each entry is applied at once. */
@@ -23,14 +27,21 @@ class Fixture {
           return { accepted: true, index: entry.index, term: 1 };
         },
       },
-      host: { log: { awaitTurn: NOTHING }, pump: { markDirty: NOTHING } },
+      ...{ machine: new TestMachine().machine, leading: true, isLogApplied: true },
+      host: {
+        env: ENV,
+        log: { awaitTurn: NOTHING },
+        pump: { markDirty: NOTHING },
+        busy: { announce: () => true },
+        scriptWatch: new ScriptWatch(ENV, SILENT_LOGGER, 1),
+      },
       ...{ gather: NOTHING, collect: NOTHING, applyCommitted: NOTHING, synced: NOTHING },
     },
     {
       time: { mayStamp: () => true, stamp: () => 1 },
       level: { inUse: 1 },
       hold: new WriteHold(),
-      upkeep: { take: () => undefined, settle: NOTHING },
+      upkeep: { take: () => undefined, settle: NOTHING, admitEffects: () => 'admitted' },
       buckets: { forget: NOTHING },
     },
   );
@@ -56,7 +67,7 @@ class Fixture {
     this.#batches.propose(0);
     return this.#entries.slice(first).map((entry) => {
       const batch = this.#batches.of(entry)!;
-      this.#batches.applied(batch, batch.requests.length * eachMs);
+      this.#batches.applied(batch, [], batch.requests.length * eachMs);
       return batch.requests.length;
     });
   }

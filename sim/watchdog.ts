@@ -1,0 +1,38 @@
+/** A simulated process spends virtual time on scripts: each look at the clock stands for the work since the last one. */
+import type { Clock, Watchdog, WatchdogOutcome } from '../src/env/env.js';
+import type { Scheduler, SimulatedProcess } from './scheduler.js';
+
+/** A script looks at the clock after each of its commands, so one with some hundred commands is slow. */
+const WORK_MS = 0.2;
+/** A loop that only computes looks at the clock a thousand times a second, and must reach its limit sooner than that. */
+const MAX_SHORT_LOOKS = 1000;
+const LONG_WORK_MS = 20;
+
+export class SimulatedWatchdog implements Watchdog {
+  readonly #scheduler: Scheduler;
+  readonly #process: SimulatedProcess;
+  readonly #clock: Clock;
+  #looks = 0;
+
+  constructor(scheduler: Scheduler, process: SimulatedProcess, clock: Clock) {
+    this.#scheduler = scheduler;
+    this.#process = process;
+    this.#clock = clock;
+  }
+
+  nowMs(): number {
+    const workMs = ++this.#looks > MAX_SHORT_LOOKS ? LONG_WORK_MS : WORK_MS;
+    this.#process.busyUntilMs = Math.max(this.#scheduler.nowMs, this.#process.busyUntilMs) + workMs;
+    return this.#clock.monotonicMs();
+  }
+
+  /** Simulated work is never interrupted: the point at which that happens would depend on the machine. */
+  run(_limitMs: number, work: () => void): WatchdogOutcome {
+    try {
+      work();
+      return 'done';
+    } finally {
+      this.#looks = 0;
+    }
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * Announces work that blocks this node's event loop for longer than peers wait for a heartbeat, and tracks such announcements of peers.
+ * While a node is busy, its silence starts no election and does not count against the deadlines of requests. A closed connection
+ * still does: a node that has died is not busy.
+ *
+ * Messages cannot leave from inside the work, least of all under TLS. So the node sends a notice, waits until its peers have
+ * acknowledged it, works during one iteration of the event loop, and then says that it is done.
+ *
+ * Invariant: a notice only delays timeouts, by a bounded time. No safety property depends on it.
+ */
+import { type Codec, decode, encode, variants, varint } from '../base/codec.js';
+import type { Clock, Timer } from '../env/env.js';
+import { MESSAGE, type MessageKind } from '../peers/frame.js';
+import type { PeerHub } from '../peers/peer-hub.js';
+import type { NodeId } from '../protocol/log-core.js';
+import type { Pump, Pumped, TurnParticipant } from './pump.js';
+import type { MessageReceiver } from './runtime.js';
+
+/** A peer that has not acknowledged by then is busy itself, and finds the notice when it reads its socket again. */
+const ACKNOWLEDGEMENT_MS = 50;
+/** After its work a node still has to write the result and to send heartbeats. */
+const RECOVERY_MS = 1000;
+
+type Notice =
+  | { readonly kind: 'busy'; readonly id: number; readonly durationMs: number }
+  | { readonly kind: 'acknowledged'; readonly id: number }
+  | { readonly kind: 'done' };
+
+/** @level 2 */
+const NOTICE: Codec<Notice> = variants('kind', {
+  busy: [1, { id: varint, durationMs: varint }],
+  acknowledged: [2, { id: varint }],
+  done: [3, {}],
+});
+
+export interface BusyNoticesHost {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly peers: Pick<PeerHub, 'linkedIds' | 'beginMessage' | 'endMessage'>;
+  readonly pump: Pick<Pump, 'invite' | 'markDirty' | 'schedule'>;
+}
+
+export class BusyNotices implements MessageReceiver, TurnParticipant {
+  readonly messageKinds: readonly MessageKind[] = [MESSAGE.busy];
+  readonly #host: BusyNoticesHost;
+  readonly #busyUntilMs = new Map<NodeId, number>();
+  #state: 'idle' | 'sent' | 'acknowledged' | 'ready' | 'working' = 'idle';
+  #id = 0;
+  #announcedMs = 0;
+  readonly #awaitedPeers = new Set<NodeId>();
+  #timer: Timer | undefined;
+  readonly #waiting = new Set<Pumped>();
+
+  constructor(host: BusyNoticesHost) {
+    this.#host = host;
+    host.pump.invite(this);
+  }
+
+  /**
+   * Returns whether the caller may now block the event loop for up to `durationMs`. If not, it takes part in a later iteration, and
+   * calls again. One notice covers one piece of work.
+   */
+  announce(replica: Pumped, durationMs: number): boolean {
+    if (this.#state === 'idle') this.#sendNotice(Math.ceil(durationMs));
+    if (this.#state !== 'ready' || durationMs > this.#announcedMs) {
+      this.#waiting.add(replica);
+      return false;
+    }
+    this.#state = 'working';
+    return true;
+  }
+
+  #sendNotice(durationMs: number): void {
+    const { peers, clock } = this.#host;
+    this.#announcedMs = durationMs;
+    const notice = { kind: 'busy', id: ++this.#id, durationMs } as const;
+    for (const peer of peers.linkedIds()) if (this.#send(peer, notice)) this.#awaitedPeers.add(peer);
+    this.#state = this.#awaitedPeers.size === 0 ? 'ready' : 'sent';
+    if (this.#state === 'sent') this.#timer = clock.setTimer(ACKNOWLEDGEMENT_MS, () => this.#acknowledged());
+  }
+
+  #send(to: NodeId, notice: Notice): boolean {
+    const { peers, pump } = this.#host;
+    const writer = peers.beginMessage(to, MESSAGE.busy, 0);
+    if (writer === undefined) return false;
+    writer.raw(encode(NOTICE, notice));
+    pump.schedule();
+    // A notice must not wait behind a large entry.
+    return peers.endMessage(to, false);
+  }
+
+  #acknowledged(): void {
+    this.#timer?.cancel();
+    this.#awaitedPeers.clear();
+    this.#state = 'acknowledged';
+    this.#wake();
+  }
+
+  #wake(): void {
+    for (const replica of this.#waiting) this.#host.pump.markDirty(replica);
+    this.#waiting.clear();
+  }
+
+  beginTurn(): void {
+    if (this.#state === 'acknowledged') this.#state = 'ready';
+  }
+
+  endTurn(): void {
+    if (this.#state !== 'ready' && this.#state !== 'working') return;
+    const { self, clock, peers } = this.#host;
+    this.#state = 'idle';
+    this.#busyUntilMs.set(self, clock.monotonicMs() + RECOVERY_MS);
+    for (const peer of peers.linkedIds()) this.#send(peer, { kind: 'done' });
+    this.#wake();
+  }
+
+  receive(from: NodeId, _kind: MessageKind, _group: number, body: Buffer): void {
+    const notice = decode(NOTICE, body);
+    const nowMs = this.#host.clock.monotonicMs();
+    if (notice.kind === 'done') this.#busyUntilMs.set(from, nowMs + RECOVERY_MS);
+    else if (notice.kind === 'busy') {
+      this.#busyUntilMs.set(from, nowMs + notice.durationMs + RECOVERY_MS);
+      this.#send(from, { kind: 'acknowledged', id: notice.id });
+    } else if (notice.id === this.#id && this.#awaitedPeers.delete(from) && this.#awaitedPeers.size === 0)
+      this.#acknowledged();
+  }
+
+  /** Returns whether a node, which may be this one, is working or has only just finished. */
+  isBusy(node: NodeId, nowMs: number): boolean {
+    return (this.#busyUntilMs.get(node) ?? 0) > nowMs;
+  }
+
+  peerDead(node: NodeId): void {
+    this.#busyUntilMs.delete(node);
+  }
+}

@@ -1,0 +1,157 @@
+/**
+ * Turns the first commands of a queue into the commands of one entry, by running its scripts in a trial (`store/trial/trial.ts`).
+ *
+ * Invariants:
+ * - the commands keep their order, and each gets the position in the entry with which it was tried;
+ * - every write before a script was either tried, or replaced by a placeholder that changes nothing;
+ * - only the trial runs under the watchdog. An interruption leaves the lists of this class in a state that they could have had.
+ */
+import { LIMITS } from '../../base/limits.js';
+import { firstKeyIn } from '../../store/command-keys.js';
+import { quoinEffects } from '../../store/commands/quoin-effects.js';
+import { ErrorReply } from '../../store/reply.js';
+import type { Evaluation, Trial } from '../../store/trial/trial.js';
+import { scriptEnded } from '../../store/trial/trial-state.js';
+import type { BucketCommand, GroupStateMachine } from '../../store/types.js';
+import { sizeOfArguments } from '../request.js';
+import { type Deadline, QUICK_SCRIPT_MS, type ScriptWatch } from '../script-watch.js';
+import type { PendingRequest, Refusal } from './pending.js';
+import type { BatchUpkeep } from './retention-upkeep.js';
+
+/** No further command is tried after this time, because heartbeats and other groups wait. */
+const TRIAL_MS = QUICK_SCRIPT_MS / 2;
+const DID_NOT_STOP = 'it did not stop at its time limit';
+/** The leader may have been replaced during the stall, and its successor may be running a copy of the request. */
+const STALLED = ErrorReply.of(
+  'OUTCOME_UNKNOWN',
+  `the script was ended because ${DID_NOT_STOP}; it has changed nothing on this node`,
+);
+
+export interface QueuedCommand extends BucketCommand {
+  /** Undefined for a command of the node itself. */
+  readonly request: PendingRequest | undefined;
+  /** The memory that is reserved for the command, until it is applied or given back. */
+  upkeep: BatchUpkeep | undefined;
+  readonly sizeBytes: number;
+  readonly hasScript: boolean;
+  /** The script needs more than `QUICK_SCRIPT_MS`, so it is announced and runs alone. */
+  isSlow: boolean;
+}
+
+/** A queued command in the form in which it is logged. */
+export interface LoggedCommand extends Pick<BucketCommand, 'definition' | 'args'> {
+  readonly queued: QueuedCommand;
+  readonly evaluation?: Evaluation;
+}
+
+/** A queued command that does not enter the log. */
+export interface RejectedCommand {
+  readonly queued: QueuedCommand;
+  readonly reason: Refusal | ErrorReply;
+}
+
+export function asLogged(queued: QueuedCommand): LoggedCommand {
+  return { queued, definition: queued.definition, args: queued.args };
+}
+
+export class EntryTrial {
+  readonly logged: LoggedCommand[] = [];
+  readonly rejected: RejectedCommand[] = [];
+  readonly #machine: GroupStateMachine;
+  readonly #watch: ScriptWatch;
+  readonly #deadline: Deadline;
+  readonly #trial: Trial;
+  readonly #isAnnounced: boolean;
+  #sizeBytes = 0;
+
+  /** `timeMs` is the time that the entry will carry. */
+  constructor(machine: GroupStateMachine, watch: ScriptWatch, timeMs: number, isAnnounced: boolean) {
+    this.#machine = machine;
+    this.#watch = watch;
+    this.#isAnnounced = isAnnounced;
+    this.#deadline = watch.createDeadline(isAnnounced);
+    this.#trial = machine.beginTrial(timeMs, {
+      timeLimit: this.#deadline,
+      isBlocked: (hash) => watch.isBlocked(hash),
+    });
+  }
+
+  /** The number of commands that are logged or rejected. They are the first ones of the queue. */
+  get count(): number {
+    return this.logged.length + this.rejected.length;
+  }
+
+  run(commands: readonly QueuedCommand[]): void {
+    const scriptsEnd = commands.findLastIndex(({ hasScript }) => hasScript) + 1;
+    const outcome = this.#watch.run(this.#deadline, () => {
+      while (this.count < scriptsEnd && this.#tryNext(commands[this.count]!));
+    });
+    if (outcome !== 'done') this.#interrupted(commands[this.count], outcome === 'hung');
+    this.#trial.finish();
+    // No script depends on the commands behind the last one.
+    if (this.count === scriptsEnd) this.logged.push(...commands.slice(scriptsEnd).map(asLogged));
+  }
+
+  /** Returns whether further commands can be tried. */
+  #tryNext(queued: QueuedCommand): boolean {
+    const { request, definition, args, hasScript } = queued;
+    if (!hasScript && !definition.isWrite) return this.#log(asLogged(queued));
+    const key = request && firstKeyIn(definition, args);
+    if (request !== undefined && key !== undefined) {
+      if (!this.#machine.servesSlot(queued)) {
+        this.rejected.push({ queued, reason: 'moved' });
+        return true;
+      }
+      if (this.#machine.hasOutcome(request.stamp))
+        return this.#log({ queued, definition: quoinEffects, args: [key] });
+    }
+    if (this.#deadline.restart() > TRIAL_MS && this.count > 0) return false;
+    // The guard has position 0.
+    const position = 1 + this.logged.length;
+    if (hasScript) return this.#evaluate(queued, position);
+    const isKnown = this.#trial.runPlain(queued, position);
+    return this.#log(asLogged(queued)) && isKnown;
+  }
+
+  #evaluate(queued: QueuedCommand, position: number): boolean {
+    const evaluation = this.#trial.evaluate(queued, position);
+    if (evaluation === undefined) {
+      this.rejected.push({ queued, reason: 'moved' });
+      return false;
+    }
+    if (!evaluation.isComplete && this.#deadline.hasExpired && !this.#isAnnounced) {
+      queued.isSlow = true;
+      return false;
+    }
+    // The chunks of a large transaction are in the log already, and its effects would repeat them.
+    if (
+      evaluation.isComplete &&
+      this.#trial.lastScript === undefined &&
+      evaluation.args[1]!.length > LIMITS.maxEntryBytes
+    )
+      return this.#log(asLogged(queued));
+    return this.#logEffects(queued, evaluation) && evaluation.isComplete;
+  }
+
+  #logEffects(queued: QueuedCommand, evaluation: Evaluation): boolean {
+    return this.#log({ queued, definition: quoinEffects, args: evaluation.args, evaluation });
+  }
+
+  /** Returns whether the entry has capacity for more. */
+  #log(command: LoggedCommand): boolean {
+    this.#sizeBytes += sizeOfArguments(command.args);
+    this.logged.push(command);
+    return this.#sizeBytes < LIMITS.maxEntryBytes;
+  }
+
+  #interrupted(queued: QueuedCommand | undefined, hasHung: boolean): void {
+    this.#machine.scripts.resetEngine();
+    if (queued === undefined) return;
+    const hash = this.#trial.lastScript;
+    if (hasHung && hash !== undefined) this.#watch.block(hash);
+    if (!queued.hasScript) this.#log(asLogged(queued));
+    else if (this.#isAnnounced) this.#logEffects(queued, this.#trial.fail(queued, scriptEnded(DID_NOT_STOP)));
+    else if (hasHung) this.rejected.push({ queued, reason: STALLED });
+    else queued.isSlow = true;
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * The commands that wait for an entry from the first script on. From level 2 on the leader runs each script once, on the state as of
+ * the end of its log, and the entry carries the effects (`docs/decisions/scripts-run-once.md`).
+ *
+ * Invariants:
+ * - commands leave in the order in which they came. Outdated commands return to the front;
+ * - only the leader runs scripts, and only when every entry that it has proposed is applied;
+ * - the queue is bounded in bytes.
+ */
+import { LIMITS } from '../../base/limits.js';
+import { quoinWithPieces } from '../../store/commands/pieces/index.js';
+import { quoinDeny } from '../../store/commands/quoin-deny.js';
+import { ErrorReply } from '../../store/reply.js';
+import { mayRunScript } from '../../store/trial/runs-script.js';
+import type { BucketCommand, GroupStateMachine } from '../../store/types.js';
+import type { BusyNotices } from '../busy-notices.js';
+import type { Pumped } from '../pump.js';
+import { sizeOfArguments } from '../request.js';
+import type { ScriptWatch } from '../script-watch.js';
+import {
+  asLogged,
+  EntryTrial,
+  type LoggedCommand,
+  type QueuedCommand,
+  type RejectedCommand,
+} from './entry-trial.js';
+import type { PendingRequest } from './pending.js';
+import type { RetentionUpkeep } from './retention-upkeep.js';
+
+/** What a queued command takes besides its arguments. */
+const OVERHEAD_BYTES = 256;
+
+export interface ScriptReplica extends Pumped {
+  readonly machine: GroupStateMachine;
+  readonly leading: boolean;
+  /** Whether a trial would see the state that its entry meets, as far as this member can know. */
+  readonly isLogApplied: boolean;
+  readonly host: { readonly busy: Pick<BusyNotices, 'announce'>; readonly scriptWatch: ScriptWatch };
+}
+
+type Upkeep = Pick<RetentionUpkeep, 'take' | 'settle' | 'admitEffects'>;
+
+/** The commands of one entry. */
+export interface TakenCommands {
+  readonly commands: readonly LoggedCommand[];
+  /** The version that the log must have reached just before the entry. Undefined when no command was tried. */
+  readonly guardVersion: number | undefined;
+}
+
+export class ScriptQueue {
+  sizeBytes = 0;
+  readonly #replica: ScriptReplica;
+  readonly #upkeep: Upkeep;
+  #commands: QueuedCommand[] = [];
+  /** While effects are admitted, this collects the evictions that make space for them. They go first in the next entry. */
+  #evictions: QueuedCommand[] | undefined;
+
+  constructor(replica: ScriptReplica, upkeep: Upkeep) {
+    this.#replica = replica;
+    this.#upkeep = upkeep;
+  }
+
+  get length(): number {
+    return this.#commands.length;
+  }
+
+  get isEmpty(): boolean {
+    return this.#commands.length === 0 && this.#evictions === undefined;
+  }
+
+  add({ bucketId, definition, args }: BucketCommand, request: PendingRequest | undefined): void {
+    const sizeBytes = OVERHEAD_BYTES + sizeOfArguments(args);
+    const hasScript = mayRunScript(definition, args);
+    // Joining and converting large arguments cannot be stopped in time.
+    const isSlow = hasScript && (definition === quoinWithPieces || sizeBytes > LIMITS.maxWholeValueBytes);
+    const queued = {
+      bucketId,
+      definition,
+      args,
+      request,
+      upkeep: this.#upkeep.take(),
+      sizeBytes,
+      hasScript,
+      isSlow,
+    };
+    if (this.#evictions !== undefined) this.#evictions.push(queued);
+    else if (request !== undefined && this.sizeBytes + sizeBytes > LIMITS.maxDelayedBytes)
+      this.#reject({ queued, reason: 'overloaded' });
+    else {
+      this.#commands.push(queued);
+      this.sizeBytes += sizeBytes;
+    }
+  }
+
+  putBack(commands: readonly QueuedCommand[]): void {
+    if (commands.length === 0) return;
+    this.#commands = commands.concat(this.#commands);
+    for (const { sizeBytes } of commands) this.sizeBytes += sizeBytes;
+  }
+
+  /** Removes and returns the first commands, by default all. */
+  remove(count = this.#commands.length): QueuedCommand[] {
+    const removed = this.#commands.splice(0, count);
+    for (const { sizeBytes } of removed) this.sizeBytes -= sizeBytes;
+    return removed;
+  }
+
+  /** Returns the commands for an entry with this time. There are none when the queue has to wait for something. */
+  take(timeMs: number): TakenCommands {
+    const { machine, host, leading } = this.#replica;
+    const commands = this.#peek();
+    if (!commands.some(({ hasScript }) => hasScript))
+      return { commands: this.remove(commands.length).map(asLogged), guardVersion: undefined };
+    const nothing = { commands: [], guardVersion: undefined };
+    if (!leading) {
+      // Where all members propose, a member keeps its queue when another one takes the lead.
+      for (const queued of this.remove()) this.#reject({ queued, reason: 'not-leader' });
+      return nothing;
+    }
+    const { isSlow } = commands[0]!;
+    if (!this.#replica.isLogApplied) return nothing;
+    if (isSlow && !host.busy.announce(this.#replica, host.scriptWatch.longestRunMs)) return nothing;
+    const trial = new EntryTrial(machine, host.scriptWatch, timeMs, isSlow);
+    trial.run(commands);
+    this.remove(trial.count);
+    const admitted = this.#admit(trial.logged, trial.rejected);
+    // A rejection can submit further requests, so the queue must be in order by now.
+    for (const rejected of trial.rejected) this.#reject(rejected);
+    return { commands: admitted, guardVersion: machine.lastChange.version };
+  }
+
+  /** Returns as many commands as one entry can hold. A slow script is alone in its entry. */
+  #peek(): QueuedCommand[] {
+    let [count, sizeBytes] = [0, 0];
+    for (const command of this.#commands) {
+      if (count > 0 && command.isSlow) break;
+      count++;
+      sizeBytes += command.sizeBytes;
+      if (command.isSlow || sizeBytes >= LIMITS.maxEntryBytes || count === LIMITS.maxCommandsPerEntry - 1)
+        break;
+    }
+    return this.#commands.slice(0, count);
+  }
+
+  /** Cuts the entry off at the first script whose effects do not fit into their bucket: later ones have seen these effects. */
+  #admit(logged: readonly LoggedCommand[], rejected: RejectedCommand[]): readonly LoggedCommand[] {
+    if (!logged.some(({ evaluation }) => (evaluation?.growthBytes.size ?? 0) > 0)) return logged;
+    const evictions: QueuedCommand[] = [];
+    const admitted: LoggedCommand[] = [];
+    this.#evictions = evictions;
+    for (const [position, command] of logged.entries()) {
+      const { queued, evaluation, args } = command;
+      const admission =
+        evaluation === undefined ? 'admitted' : this.#upkeep.admitEffects(evaluation.growthBytes);
+      queued.upkeep = [...(queued.upkeep ?? []), ...(this.#upkeep.take() ?? [])];
+      if (admission === 'admitted') {
+        admitted.push(command);
+        continue;
+      }
+      if (admission === 'denied') admitted.push({ queued, definition: quoinDeny, args: [args[0]!] });
+      else rejected.push({ queued, reason: 'overloaded' });
+      this.putBack(logged.slice(position + 1).map((later) => later.queued));
+      break;
+    }
+    this.#evictions = undefined;
+    this.putBack(evictions);
+    return admitted;
+  }
+
+  #reject({ queued: { request, upkeep }, reason }: RejectedCommand): void {
+    if (upkeep !== undefined) this.#upkeep.settle(upkeep);
+    if (reason instanceof ErrorReply) request?.answer(reason);
+    else request?.refuse(reason);
+  }
+}

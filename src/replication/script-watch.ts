@@ -1,0 +1,90 @@
+/**
+ * Bounds the time for which scripts block this node. A script checks its deadline itself. A watchdog ends those that a defect of the
+ * runtime keeps from checking, and such a script is then rejected for a while, so that a client's retries do not stall the node again.
+ */
+import type { Logger } from '../base/logger.js';
+import type { Env, Watchdog, WatchdogOutcome } from '../env/env.js';
+import type { TimeLimit } from '../script/meter.js';
+
+/** A script that takes longer is stopped, announced to the peers (`busy-notices.ts`), and run again with the full timeout. */
+export const QUICK_SCRIPT_MS = 50;
+/** The watchdog leaves this much time for the operation during which the deadline passes. */
+const WATCHDOG_MARGIN_MS = 2000;
+const BLOCKED_MS = 60_000;
+
+export class Deadline implements TimeLimit {
+  /** Whether `isExpired` has returned true since the last `restart`. */
+  hasExpired = false;
+  readonly limitMs: number;
+  readonly #watchdog: Watchdog;
+  readonly #createdMs: number;
+  #endMs: number;
+
+  constructor(watchdog: Watchdog, limitMs: number) {
+    this.#watchdog = watchdog;
+    this.limitMs = limitMs;
+    this.#createdMs = watchdog.nowMs();
+    this.#endMs = this.#createdMs + limitMs;
+  }
+
+  /** Gives the next command the whole limit. Returns the time that all earlier ones have taken. */
+  restart(): number {
+    const nowMs = this.#watchdog.nowMs();
+    this.#endMs = nowMs + this.limitMs;
+    this.hasExpired = false;
+    return nowMs - this.#createdMs;
+  }
+
+  isExpired(): boolean {
+    this.hasExpired ||= this.#watchdog.nowMs() > this.#endMs;
+    return this.hasExpired;
+  }
+}
+
+export class ScriptWatch {
+  readonly #env: Pick<Env, 'clock' | 'watchdog'>;
+  readonly #logger: Logger;
+  readonly #timeoutMs: number;
+  /** By SHA-1, the oldest first. */
+  readonly #blockedUntilMs = new Map<string, number>();
+
+  constructor(env: Pick<Env, 'clock' | 'watchdog'>, logger: Logger, timeoutMs: number) {
+    this.#env = env;
+    this.#logger = logger;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** The longest time for which an announced script can block the node. */
+  get longestRunMs(): number {
+    return this.#timeoutMs + WATCHDOG_MARGIN_MS;
+  }
+
+  createDeadline(isAnnounced: boolean): Deadline {
+    return new Deadline(
+      this.#env.watchdog,
+      isAnnounced ? this.#timeoutMs : Math.min(QUICK_SCRIPT_MS, this.#timeoutMs),
+    );
+  }
+
+  /** Unless the outcome is `done`, the work was interrupted at any point, and its `finally` blocks have not run. */
+  run({ limitMs }: Deadline, work: () => void): WatchdogOutcome {
+    return this.#env.watchdog.run(limitMs + WATCHDOG_MARGIN_MS, work);
+  }
+
+  block(hash: string): void {
+    this.#logger.error(
+      { script: hash },
+      'a script did not stop at its time limit; it is rejected for a minute',
+    );
+    this.#blockedUntilMs.delete(hash);
+    this.#blockedUntilMs.set(hash, this.#env.clock.monotonicMs() + BLOCKED_MS);
+  }
+
+  isBlocked(hash: string): boolean {
+    for (const [oldest, untilMs] of this.#blockedUntilMs) {
+      if (untilMs > this.#env.clock.monotonicMs()) break;
+      this.#blockedUntilMs.delete(oldest);
+    }
+    return this.#blockedUntilMs.has(hash);
+  }
+}

@@ -1,0 +1,97 @@
+/**
+ * The commands by which the results of a trial enter the log (`docs/decisions/scripts-run-once.md`).
+ *
+ *   quoin.guard version
+ *   quoin.effects routingKey [effects reply [script ...]]
+ *
+ * `quoin.guard` opens an entry that was built from a trial, and names the version that the log had reached then. `quoin.effects` takes the
+ * place of a command with scripts. An empty reply was too large to be worth logging. Each script is a SHA-1, followed by the source
+ * unless the group knows it. With the routing key alone the command is a *placeholder* for one that its session has already applied.
+ */
+import { DecodeError } from '../../base/bytes.js';
+import type { CommandDefinition } from '../command.js';
+import { ErrorReply, OK, type Reply } from '../reply.js';
+import { decodeReply } from '../reply-codec.js';
+import { EVERY_GROUP, ONE_KEY } from '../shapes.js';
+
+const HASH_BYTES = 20;
+const FIRST_SCRIPT = 3;
+
+/** Only the node that ran the script has its reply. It answers with that one instead. */
+export const REPLY_NOT_LOGGED = ErrorReply.of(
+  'OUTCOME_UNKNOWN',
+  'this script has run before and has changed nothing; its reply was too large to be kept',
+);
+
+/** The reply to a command whose trial saw another state than the log has. It is for the replica alone, which tries the command again. */
+export const TRIAL_OUTDATED = ErrorReply.of(
+  'NOT_LEADER',
+  'the log has changed since the trial of this command',
+);
+
+export interface UsedScript {
+  readonly hash: string;
+  readonly source: Buffer | undefined;
+}
+
+export function encodeUsedScript({ hash, source }: UsedScript): Buffer {
+  const digest = Buffer.from(hash, 'hex');
+  return source === undefined ? digest : Buffer.concat([digest, source]);
+}
+
+export function decodeUsedScripts(args: readonly Buffer[]): UsedScript[] {
+  return args.slice(FIRST_SCRIPT).map((bytes) => ({
+    hash: bytes.toString('hex', 0, HASH_BYTES),
+    source: bytes.length > HASH_BYTES ? bytes.subarray(HASH_BYTES) : undefined,
+  }));
+}
+
+export function isPlaceholder(definition: CommandDefinition, args: readonly Buffer[]): boolean {
+  return definition === quoinEffects && args.length === 1;
+}
+
+function decodeLoggedReply(bytes: Buffer): Reply {
+  if (bytes.length === 0) return REPLY_NOT_LOGGED;
+  try {
+    // The session keeps the reply, and must not keep the whole entry with it.
+    return decodeReply(Buffer.from(bytes));
+  } catch (error) {
+    // A script decides how deeply its reply is nested, so a reply that cannot be read must not stop the replica.
+    if (error instanceof DecodeError) return ErrorReply.of('WRONG_ARGUMENTS', 'reached lua stack limit');
+    throw error;
+  }
+}
+
+export const quoinGuard: CommandDefinition = {
+  ...EVERY_GROUP,
+  name: 'quoin.guard',
+  id: 160,
+  level: 2,
+  arity: 2,
+  flags: ['write'],
+  category: 'scripting',
+  summary: 'Names the state on which the effects in its entry depend.',
+  isWrite: true,
+  inEventualBuckets: 'control',
+  internal: true,
+  execute: () => OK,
+};
+
+export const quoinEffects: CommandDefinition = {
+  ...ONE_KEY,
+  name: 'quoin.effects',
+  id: 161,
+  level: 2,
+  arity: -2,
+  flags: ['write'],
+  category: 'scripting',
+  summary: 'Applies what a script has done on the leader.',
+  isWrite: true,
+  inEventualBuckets: 'control',
+  internal: true,
+  execute({ control }, [, effects, reply]) {
+    if (control === undefined || effects === undefined || reply === undefined) return TRIAL_OUTDATED;
+    control.applyEffects(effects);
+    return decodeLoggedReply(reply);
+  },
+};

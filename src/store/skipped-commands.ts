@@ -1,0 +1,29 @@
+/**
+ * The way out when a logged command stops every replica, again at each start: the error names the command's place, and an operator
+ * starts the nodes with `--skip-command PLACE`. A place is `log:index:position`.
+ */
+import { asError, QuoinError } from '../base/errors.js';
+import type { CommandDefinition } from './command.js';
+import { ErrorReply } from './reply.js';
+
+export const COMMAND_SKIPPED = ErrorReply.of(
+  'NOT_SUPPORTED',
+  'an operator has skipped this command because it could not be applied',
+);
+
+export function formatPlace(logNumber: number, index: number, position: number): string {
+  return `${logNumber}:${index}:${position}`;
+}
+
+export function isPlace(text: string): boolean {
+  return /^(0|[1-9]\d{0,15}):(0|[1-9]\d{0,15}):(0|[1-9]\d{0,15})$/.test(text);
+}
+
+/** Adds the place to the error of a command. An error with a code has a cause outside of the command, such as the disk, and stays as it is. */
+export function describeFailure(error: unknown, { name }: CommandDefinition, place: string): unknown {
+  if (error instanceof QuoinError) return error;
+  return new Error(
+    `the command ${name} at ${place} cannot be applied: ${asError(error).message}. If it stops every node, start each of them with --skip-command ${place}`,
+    { cause: error },
+  );
+}

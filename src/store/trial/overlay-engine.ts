@@ -1,0 +1,257 @@
+/**
+ * An engine for trials. It reads through to a stored engine and keeps all writes to itself, so that discarding it undoes them.
+ *
+ * Invariant: the stored engine is only read, and does not change while the overlay is in use.
+ */
+import { invariant } from '../../base/errors.js';
+import { slotOfToken } from '../../base/slots.js';
+import type { Damage } from '../../engine/damage.js';
+import type { Engine, EngineKind, EngineRecord, OrderedKeys, VersionVisitor } from '../../engine/types.js';
+import type { Change } from '../feed/change-history.js';
+import type { Effect } from './effects.js';
+import { OverlayOrder } from './overlay-order.js';
+import { SortedKeys } from './sorted-keys.js';
+
+/** Engines share longer values with their callers instead of copying them. */
+const MAX_COPIED_BYTES = 1024 * 1024;
+/** An effect takes about this much in the log besides its key and value. */
+const EFFECT_BYTES = 8;
+/** A key hash has at most this many hex digits. */
+const HASH_DIGITS = 13;
+const LOST_RECORD: EngineRecord = { value: Buffer.alloc(0), version: 0, expiresAtMs: 0 };
+
+/** A key that the trial has written or removed. */
+interface WrittenKey {
+  readonly token: number;
+  readonly name: string;
+  readonly isStored: boolean;
+  /** Undefined when the key has been removed. */
+  record: EngineRecord | undefined;
+}
+
+/** What the running command has done to a key. */
+interface PendingEffect {
+  /** The size of the key's value before the command, or undefined when it had none. */
+  readonly bytesBefore: number | undefined;
+  change: Effect['change'];
+}
+
+export interface OverlayHost {
+  /** Is called for each access with the bytes that it handles, and may end the trial by throwing. */
+  meter(bytes: number): void;
+  /** Is called with the number of bytes by which the effects of the running command have grown or shrunk. */
+  noteEffectBytes(bytes: number): void;
+}
+
+function copyValue(value: Buffer): Buffer {
+  return value.length > MAX_COPIED_BYTES ? value : Buffer.from(value);
+}
+
+function toSortKey(token: number, name: string): string {
+  return token.toString(16).padStart(HASH_DIGITS, '0') + name;
+}
+
+function unsupported(): never {
+  invariant(false, 'commands on keys do not use this part of an engine');
+}
+
+export class OverlayEngine implements Engine {
+  readonly kind: EngineKind;
+  readonly damage: Damage;
+  readonly keyOrder: OrderedKeys | undefined;
+  readonly previousVersion = 0;
+  readonly previousExpiresAtMs = 0;
+  readonly #stored: Engine;
+  readonly #host: OverlayHost;
+  readonly #order: OverlayOrder | undefined;
+  readonly #written = new Map<string, WrittenKey>();
+  /** The written keys in the order of a scan. The first scan builds it. */
+  #scanOrder: SortedKeys | undefined;
+  readonly #addedBySlot = new Map<number, number>();
+  #pending = new Map<WrittenKey, PendingEffect>();
+  /** The stored keys that were read, in engines that track their use. */
+  readonly #used = new Map<string, number>();
+  /** Commands read a key just before they write it, so the last lookup saves the next one. */
+  #lastRead: { readonly name: string; readonly record: EngineRecord | undefined } | undefined;
+
+  constructor(stored: Engine, host: OverlayHost) {
+    this.#stored = stored;
+    this.#host = host;
+    this.kind = stored.kind;
+    this.damage = stored.damage;
+    const ranks = stored.keyOrder?.ranks;
+    const order = ranks && new OverlayOrder(ranks, (bytes) => host.meter(bytes));
+    this.#order = order;
+    this.keyOrder = order && {
+      ranks: order,
+      walk(range, isReverse, visitor) {
+        order.walk(range, isReverse, visitor);
+        return true;
+      },
+    };
+  }
+
+  get(token: number, key: Buffer): EngineRecord | undefined {
+    const name = key.toString('latin1');
+    const written = this.#written.get(name);
+    const record = written === undefined ? this.#readStored(token, key, name) : written.record;
+    this.#host.meter(record?.value.length ?? 0);
+    return written?.record === undefined
+      ? record
+      : { ...written.record, value: copyValue(written.record.value) };
+  }
+
+  #readStored(token: number, key: Buffer, name: string): EngineRecord | undefined {
+    const record = this.#stored.get(token, key);
+    this.#lastRead = { name, record };
+    if (record !== undefined && this.#stored.access?.tracking === true) this.#used.set(name, token);
+    return record;
+  }
+
+  versionOf(token: number, key: Buffer): number {
+    this.#host.meter(0);
+    const name = key.toString('latin1');
+    const written = this.#written.get(name);
+    if (written !== undefined) return written.record?.version ?? 0;
+    const version = this.#stored.versionOf(token, key);
+    if (version === 0 && this.damage.size === 0) this.#lastRead = { name, record: undefined };
+    return version;
+  }
+
+  put(token: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
+    this.#write(token, key, { value: copyValue(value), version, expiresAtMs });
+  }
+
+  remove(token: number, key: Buffer): boolean {
+    return this.#write(token, key, undefined);
+  }
+
+  /** Returns whether the key had a record. */
+  #write(token: number, key: Buffer, record: EngineRecord | undefined): boolean {
+    this.#host.meter(record?.value.length ?? 0);
+    const written = this.#beginWrite(token, key);
+    const [wasPresent, isPresent] = [written.record !== undefined, record !== undefined];
+    const valueBytes = written.record?.value.length;
+    const isFirstWrite = !this.#pending.has(written);
+    if (isFirstWrite) this.#pending.set(written, { bytesBefore: valueBytes, change: undefined });
+    written.record = record;
+    if (wasPresent !== isPresent) {
+      const slot = slotOfToken(token);
+      this.#addedBySlot.set(slot, (this.#addedBySlot.get(slot) ?? 0) + (isPresent ? 1 : -1));
+      this.#order?.toggle(written.name, written.isStored, isPresent);
+    }
+    this.#host.noteEffectBytes(
+      (record?.value.length ?? 0) + (isFirstWrite ? EFFECT_BYTES + key.length : -(valueBytes ?? 0)),
+    );
+    return wasPresent;
+  }
+
+  #beginWrite(token: number, key: Buffer): WrittenKey {
+    const name = key.toString('latin1');
+    let written = this.#written.get(name);
+    if (written !== undefined) return written;
+    const record = this.#lastRead?.name === name ? this.#lastRead.record : this.#readReplaced(token, key);
+    written = { token, name, isStored: record !== undefined, record };
+    this.#written.set(name, written);
+    this.#scanOrder?.add(toSortKey(token, name));
+    return written;
+  }
+
+  /** A record that is lost on all replicas can be overwritten or removed without being read. */
+  #readReplaced(token: number, key: Buffer): EngineRecord | undefined {
+    const isLost = this.damage.size > 0 && this.damage.find(token, key)?.isLost === true;
+    return isLost ? LOST_RECORD : this.#stored.get(token, key);
+  }
+
+  scanVersions(fromToken: number, toToken: number, visitor: VersionVisitor): void {
+    const order = this.#orderForScans();
+    let rank = order.countBefore(toSortKey(fromToken, ''));
+    /** Visits the written keys before a position. Returns whether the scan goes on. */
+    const visitWritten = (end: string): boolean => {
+      for (let next = order.at(rank); next !== undefined && next < end; next = order.at(++rank)) {
+        this.#host.meter(0);
+        const { token, name, record } = this.#written.get(next.slice(HASH_DIGITS))!;
+        if (record === undefined) continue;
+        if (!visitor(token, Buffer.from(name, 'latin1'), record.version, record.expiresAtMs, 0)) return false;
+      }
+      return true;
+    };
+    let goesOn = true;
+    this.#stored.scanVersions(fromToken, toToken, (token, key, version, expiresAtMs, digest) => {
+      this.#host.meter(key.length);
+      const name = key.toString('latin1');
+      goesOn =
+        visitWritten(toSortKey(token, name)) &&
+        (this.#written.has(name) || visitor(token, key, version, expiresAtMs, digest));
+      return goesOn;
+    });
+    if (goesOn) visitWritten(toSortKey(toToken, ''));
+  }
+
+  #orderForScans(): SortedKeys {
+    if (this.#scanOrder !== undefined) return this.#scanOrder;
+    this.#scanOrder = new SortedKeys();
+    for (const { token, name } of this.#written.values()) this.#scanOrder.add(toSortKey(token, name));
+    return this.#scanOrder;
+  }
+
+  keyCountInSlot(slot: number): number {
+    return this.#stored.keyCountInSlot(slot) + (this.#addedBySlot.get(slot) ?? 0);
+  }
+
+  /** Records the event that watchers get for a key. A removal is announced before it happens. */
+  noteChange({ token, key, type, commandId }: Change): void {
+    const written = this.#beginWrite(token, key);
+    const pending = this.#pending.get(written);
+    if (pending !== undefined) pending.change = { type, commandId };
+    else {
+      const bytesBefore = written.record?.value.length;
+      this.#pending.set(written, { bytesBefore, change: { type, commandId } });
+      this.#host.noteEffectBytes(EFFECT_BYTES + key.length + (bytesBefore ?? 0));
+    }
+  }
+
+  /** Returns the final state of each key that the running command has changed, and begins the next command. */
+  takeEffects(): Effect[] {
+    const effects: Effect[] = [];
+    for (const [{ name, record }, { bytesBefore, change }] of this.#pending)
+      if (record !== undefined || bytesBefore !== undefined || change !== undefined)
+        effects.push({ key: Buffer.from(name, 'latin1'), record, change });
+    this.discardEffects();
+    return effects;
+  }
+
+  /** Begins the next command. What the last one has written stays visible. */
+  discardEffects(): void {
+    if (this.#pending.size > 0) this.#pending = new Map();
+  }
+
+  /** Returns by how much the running command makes the memory of the stored engine grow. */
+  measureGrowth(): number {
+    const { access } = this.#stored;
+    const size = (name: string, valueBytes: number | undefined): number =>
+      valueBytes === undefined ? 0 : (access?.recordBytes(name.length + valueBytes) ?? 0);
+    let growthBytes = 0;
+    for (const [{ name, record }, { bytesBefore }] of this.#pending)
+      growthBytes += size(name, record?.value.length) - size(name, bytesBefore);
+    return growthBytes;
+  }
+
+  /** Counts the reads of the trial as uses of their keys. It is the only call that changes the stored engine. */
+  touchUsedKeys(): void {
+    for (const [name, token] of this.#used) this.#stored.access?.touch(token, Buffer.from(name, 'latin1'));
+  }
+
+  readonly prefetch = unsupported;
+  readonly merge = unsupported;
+  readonly discardDamaged = unsupported;
+  readonly scan = unsupported;
+  readonly digestOfRange = unsupported;
+  readonly keyCount = unsupported;
+  readonly addSlotBytes = unsupported;
+  readonly digestOfSlot = unsupported;
+  readonly clearSlot = unsupported;
+  readonly clear = unsupported;
+  readonly memoryBytes = unsupported;
+  readonly dataBytes = unsupported;
+}

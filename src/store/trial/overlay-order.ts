@@ -1,0 +1,112 @@
+/**
+ * The order of an engine's keys as a trial sees it: the stored order, plus the keys that the trial has added, minus those that it has
+ * removed.
+ *
+ * Invariants: the stored order does not change during the trial; it has every removed key and no added one.
+ */
+import type { KeyRange } from '../../base/key-range.js';
+import type { KeyRanks, OrderVisitor } from '../../engine/types.js';
+import { bisect, SortedKeys } from './sorted-keys.js';
+
+/** After this many removed keys in a row a walk jumps by rank. Otherwise a loop that pops from one end would take quadratic time. */
+const MAX_SKIPPED = 16;
+const ZERO_BYTE = Buffer.alloc(1);
+
+const toName = (key: Buffer): string => key.toString('latin1');
+const toKey = (name: string): Buffer => Buffer.from(name, 'latin1');
+
+export class OverlayOrder implements KeyRanks {
+  readonly #stored: KeyRanks;
+  readonly #meter: (bytes: number) => void;
+  readonly #added = new SortedKeys();
+  readonly #removed = new SortedKeys();
+
+  /** `meter` is called for each key that is visited, and may end the trial. */
+  constructor(stored: KeyRanks, meter: (bytes: number) => void) {
+    this.#stored = stored;
+    this.#meter = meter;
+  }
+
+  /** Records that a key has appeared or disappeared. */
+  toggle(name: string, isStored: boolean, isPresent: boolean): void {
+    const keys = isStored ? this.#removed : this.#added;
+    if (isStored === isPresent) keys.delete(name);
+    else keys.add(name);
+  }
+
+  rankOf(key: Buffer): number {
+    this.#meter(key.length);
+    const name = toName(key);
+    return this.#stored.rankOf(key) + this.#added.countBefore(name) - this.#removed.countBefore(name);
+  }
+
+  keyAt(rank: number): Buffer | undefined {
+    this.#meter(0);
+    const added = this.#added;
+    const addedBefore = bisect(added.size, (i) => this.rankOf(toKey(added.at(i)!)) < rank);
+    const next = added.at(addedBefore);
+    if (next !== undefined && this.rankOf(toKey(next)) === rank) return toKey(next);
+    return this.#findKept(rank - addedBefore);
+  }
+
+  /** Returns the key with this rank among the stored keys that have not been removed. */
+  #findKept(rank: number): Buffer | undefined {
+    if (rank < 0) return undefined;
+    const removed = this.#removed;
+    const removedBefore = bisect(removed.size, (i) => this.#stored.rankOf(toKey(removed.at(i)!)) - i <= rank);
+    return this.#stored.keyAt(rank + removedBefore);
+  }
+
+  walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): void {
+    const [from, to] = [toName(range.from), range.to && toName(range.to)];
+    const added = this.#added;
+    const [first, end] = [added.countBefore(from), to === undefined ? added.size : added.countBefore(to)];
+    let rank = isReverse ? end - 1 : first;
+    /** Visits the added keys that come before a stored one, or all that are left. Returns whether the walk goes on. */
+    const visitAdded = (storedName?: string): boolean => {
+      for (; rank >= first && rank < end; rank += isReverse ? -1 : 1) {
+        const name = added.at(rank)!;
+        if (storedName !== undefined && name < storedName === isReverse) break;
+        this.#meter(name.length);
+        if (!visitor(toKey(name))) return false;
+      }
+      return true;
+    };
+    let goesOn = true;
+    this.#walkKept(range, isReverse, (key) => {
+      this.#meter(key.length);
+      goesOn = (first >= end || visitAdded(toName(key))) && visitor(key);
+      return goesOn;
+    });
+    if (goesOn) visitAdded();
+  }
+
+  /** Visits the stored keys that have not been removed. */
+  #walkKept(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): void {
+    const removed = this.#removed;
+    if (removed.size === 0) {
+      this.#stored.walk(range, isReverse, visitor);
+      return;
+    }
+    for (let rest: KeyRange | undefined = range; rest !== undefined; ) {
+      const skipped: Buffer[] = [];
+      this.#stored.walk(rest, isReverse, (key) => {
+        const name = toName(key);
+        if (removed.at(removed.countBefore(name)) === name) return skipped.push(key) < MAX_SKIPPED;
+        skipped.length = 0;
+        return visitor(key);
+      });
+      const last = skipped[MAX_SKIPPED - 1];
+      rest = last && this.#skipRemoved(rest, last, isReverse);
+    }
+  }
+
+  /** Returns the part of a range from the next key on that follows a removed one and is kept. */
+  #skipRemoved({ from, to }: KeyRange, key: Buffer, isReverse: boolean): KeyRange | undefined {
+    const keptBefore = this.#stored.rankOf(key) - this.#removed.countBefore(toName(key));
+    const next = this.#findKept(isReverse ? keptBefore - 1 : keptBefore);
+    if (next === undefined || next.compare(from) < 0 || (to !== undefined && next.compare(to) >= 0))
+      return undefined;
+    return isReverse ? { from, to: Buffer.concat([next, ZERO_BYTE]) } : { from: next, to };
+  }
+}

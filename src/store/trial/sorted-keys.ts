@@ -1,0 +1,87 @@
+/**
+ * A sorted set of byte strings with access by rank. The strings are latin-1, so JavaScript orders them by their bytes. They are
+ * kept in chunks, which keeps an insertion cheap also among millions of them.
+ */
+
+const MAX_CHUNK_LENGTH = 1024;
+
+/** Returns the first of `count` positions for which `isBefore` is false. It must be false for all later ones too. */
+export function bisect(count: number, isBefore: (position: number) => boolean): number {
+  let [low, high] = [0, count];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+export class SortedKeys {
+  size = 0;
+  /** No chunk is empty. */
+  readonly #chunks: string[][] = [];
+  /** The rank of each chunk's first key. A change cuts this list off, and `#rankChunks` completes it again. */
+  readonly #firstRanks: number[] = [];
+
+  /** Adds a key that the set does not have. */
+  add(key: string): void {
+    const at = this.#findChunk(key);
+    const chunk = this.#chunks[at];
+    this.size++;
+    if (chunk === undefined) {
+      this.#chunks.push([key]);
+      return;
+    }
+    chunk.splice(
+      bisect(chunk.length, (i) => chunk[i]! < key),
+      0,
+      key,
+    );
+    if (chunk.length > MAX_CHUNK_LENGTH) this.#chunks.splice(at + 1, 0, chunk.splice(MAX_CHUNK_LENGTH / 2));
+    this.#forgetRanksAfter(at);
+  }
+
+  /** Removes a key that the set has. */
+  delete(key: string): void {
+    const at = this.#findChunk(key);
+    const chunk = this.#chunks[at]!;
+    chunk.splice(
+      bisect(chunk.length, (i) => chunk[i]! < key),
+      1,
+    );
+    this.size--;
+    if (chunk.length === 0) this.#chunks.splice(at, 1);
+    this.#forgetRanksAfter(at - 1);
+  }
+
+  /** Returns the number of keys before this one, which need not be in the set. */
+  countBefore(key: string): number {
+    if (this.size === 0) return 0;
+    const at = this.#findChunk(key);
+    const chunk = this.#chunks[at]!;
+    return this.#rankChunks()[at]! + bisect(chunk.length, (i) => chunk[i]! < key);
+  }
+
+  at(rank: number): string | undefined {
+    if (rank < 0 || rank >= this.size) return undefined;
+    const firstRanks = this.#rankChunks();
+    const at = bisect(firstRanks.length, (i) => firstRanks[i]! <= rank) - 1;
+    return this.#chunks[at]![rank - firstRanks[at]!];
+  }
+
+  #findChunk(key: string): number {
+    const chunks = this.#chunks;
+    return Math.max(0, bisect(chunks.length, (i) => chunks[i]![0]! <= key) - 1);
+  }
+
+  #forgetRanksAfter(chunk: number): void {
+    if (this.#firstRanks.length > chunk + 1) this.#firstRanks.length = chunk + 1;
+  }
+
+  #rankChunks(): readonly number[] {
+    const ranks = this.#firstRanks;
+    for (let at = ranks.length; at < this.#chunks.length; at++)
+      ranks.push(at === 0 ? 0 : ranks[at - 1]! + this.#chunks[at - 1]!.length);
+    return ranks;
+  }
+}

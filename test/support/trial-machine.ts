@@ -1,0 +1,85 @@
+/** Builds entries from trials as a leader does, on a state machine under test. */
+import { createHash } from 'node:crypto';
+import { THIS_RELEASE } from '../../src/base/levels.js';
+import { SILENT_LOGGER } from '../../src/base/logger.js';
+import { NodeLevel } from '../../src/base/node-level.js';
+import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
+import type { Watchdog } from '../../src/env/env.js';
+import { EntryTrial, type LoggedCommand, type QueuedCommand } from '../../src/replication/log/entry-trial.js';
+import { ScriptWatch } from '../../src/replication/script-watch.js';
+import { integerText } from '../../src/store/arguments.js';
+import { BatchBuilder } from '../../src/store/batch.js';
+import { quoinGuard } from '../../src/store/commands/quoin-effects.js';
+import { encodeCall } from '../../src/store/scripts/script-call.js';
+import { EFFECTS_LEVEL, mayRunScript } from '../../src/store/trial/runs-script.js';
+import type { BucketDescription } from '../../src/store/types.js';
+import { ManualClock, TIMELESS } from './manual-env.js';
+import { bucketOf, bytes, command, TestMachine, type Word } from './test-machine.js';
+
+const SESSION = 'fedcba9876543210';
+
+/** Returns the words of `EVAL source 1 key args...` as they reach the store. */
+export function evalWords(source: string, key: Word, ...args: readonly Word[]): [string, ...Word[]] {
+  const hash = createHash('sha1').update(source, 'latin1').digest('hex');
+  const call = {
+    routingKey: bytes(key),
+    hash,
+    source: bytes(source),
+    keys: [bytes(key)],
+    rights: Buffer.alloc(0),
+  };
+  return ['quoin.eval', ...encodeCall({ ...call, args: args.map(bytes) })];
+}
+
+export class TrialMachine extends TestMachine {
+  readonly watch: ScriptWatch;
+
+  constructor(
+    options: { buckets?: readonly BucketDescription[]; watchdog?: Watchdog; timeoutMs?: number } = {},
+  ) {
+    const { buckets = [{ ...bucketOf(0), slot: 5 }], watchdog = TIMELESS, timeoutMs = 5000 } = options;
+    super({
+      buckets,
+      engine: () => new MemoryEngine(),
+      nodeLevel: new NodeLevel(THIS_RELEASE, EFFECTS_LEVEL),
+    });
+    this.watch = new ScriptWatch({ clock: new ManualClock(), watchdog }, SILENT_LOGGER, timeoutMs);
+  }
+
+  queue(
+    [name, ...words]: readonly [string, ...Word[]],
+    bucketId = 0,
+    sequence = ++this.sequence,
+  ): QueuedCommand {
+    const [definition, args] = [command(name), words.map(bytes)];
+    const stamp = { session: SESSION, sequence, acknowledgedBelow: Math.max(0, sequence - 200) };
+    const request = {
+      definition,
+      bucketId,
+      args,
+      stamp,
+      throughLog: true,
+      answer: () => {},
+      refuse: () => {},
+    };
+    const hasScript = mayRunScript(definition, args);
+    return { bucketId, definition, args, request, upkeep: undefined, sizeBytes: 0, hasScript, isSlow: false };
+  }
+
+  try(commands: readonly QueuedCommand[], isAnnounced = false): EntryTrial {
+    const trial = new EntryTrial(this.machine, this.watch, this.nowMs, isAnnounced);
+    trial.run(commands);
+    return trial;
+  }
+
+  /** Returns an entry whose guard names the present state. */
+  encode(commands: readonly LoggedCommand[]): Buffer {
+    const builder = new BatchBuilder();
+    builder.addControl(0, quoinGuard, [integerText(this.machine.lastChange.version)]);
+    for (const { queued, definition, args } of commands) {
+      if (queued.request === undefined) builder.addControl(queued.bucketId, definition, args);
+      else builder.add(queued.request.stamp, queued.bucketId, definition, args);
+    }
+    return builder.take(this.nowMs, EFFECTS_LEVEL);
+  }
+}
