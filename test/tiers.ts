@@ -38,6 +38,7 @@ export const FULL_IN_PROCESS_FILES = [
   'test/sim/log-replicas.test.ts',
   'test/sim/pieces.test.ts',
   'test/sim/queues.test.ts',
+  'test/server/scripts.test.ts',
   'test/sim/collections.test.ts',
   'test/sim/locks.test.ts',
   'test/sim/watch-mutations.test.ts',
@@ -57,5 +58,6 @@ export const FULL_IN_PROCESS_FILES = [
 export const SERIAL_PROCESS_FILES = [
   'test/process/hosts.test.ts',
   'test/process/large-values.test.ts',
+  'test/process/scripts.test.ts',
   'test/process/steady-leaders.test.ts',
 ];

@@ -1,4 +1,4 @@
-/** Makes arguments for the commands that Redis 7.0 lacks, and which so have no maker in `test/store/differential`. */
+/** Makes random arguments for all commands. Those that Redis 7.0 has too get theirs from `test/store/differential`. */
 import { createHash } from 'node:crypto';
 import { slotPrefix } from '../../src/base/key-places.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
@@ -7,14 +7,35 @@ import { storedPieces } from '../../src/store/collections/stored-value.js';
 import { encodePiecedCall } from '../../src/store/pieces/pieced-call.js';
 import { encodeCall } from '../../src/store/scripts/script-call.js';
 import { encodeTransaction } from '../../src/store/transaction.js';
-import { HASH_MAKERS } from '../store/differential/collections.js';
+import {
+  HASH_MAKERS,
+  LIST_MAKERS,
+  SET_MAKERS,
+  SORTED_SET_MAKERS,
+} from '../store/differential/collections.js';
+import { GEO_MAKERS } from '../store/differential/geo.js';
+import { SORT_MAKERS } from '../store/differential/sort.js';
 import { STREAM_MAKERS } from '../store/differential/streams.js';
+import { STRING_MAKERS } from '../store/differential/strings.js';
+import { WAITING_MAKERS } from '../store/differential/waiting.js';
 import { key, type Makers, one, oneKey, type Pick, several, VALUES } from '../store/differential/words.js';
 import { bucketOf, bytes, command, type TestMachine, type Word } from '../support/test-machine.js';
 import { TOGETHER_SLOT } from './recorded-run.js';
 
 /** Returns the name and the arguments of a random command that a client can send. */
-export type CommandSource = (pick: Pick) => readonly [string, ...Word[]];
+type CommandSource = (pick: Pick) => readonly [string, ...Word[]];
+
+export const FAMILIES = [
+  STRING_MAKERS,
+  HASH_MAKERS,
+  SET_MAKERS,
+  LIST_MAKERS,
+  SORTED_SET_MAKERS,
+  STREAM_MAKERS,
+  SORT_MAKERS,
+  GEO_MAKERS,
+  WAITING_MAKERS,
+];
 
 const SCRIPTS = [
   'return redis.call(unpack(ARGV))',
@@ -93,7 +114,15 @@ function largeStringMakers(): Makers {
   };
 }
 
-export function createMakers(test: TestMachine, nextCommand: CommandSource): Makers {
+/** `listNames` returns the commands from which scripts and transactions pick theirs. */
+export function createMakers(test: TestMachine, listNames: () => readonly string[]): Makers {
+  const nextCommand: CommandSource = (pick) => {
+    const name = one(
+      pick,
+      listNames().filter((each) => !each.startsWith('quoin.')),
+    );
+    return [name, ...makers[name]!(pick)];
+  };
   const findVersion = (target: Word): number =>
     Number(test.machine.read(command('quoin.version'), 0, [bytes(target)], 0));
   const keyAndVersion = (pick: Pick): Word[] => {
@@ -104,6 +133,7 @@ export function createMakers(test: TestMachine, nextCommand: CommandSource): Mak
     one(pick, ['any', 'absent', 'present', findVersion(target)]);
   const otherBucket = (pick: Pick): Word[] => [encodeBucket(bucketOf(2, pick(2) * 3000))];
   const makers: Makers = {
+    ...Object.fromEntries(FAMILIES.flatMap((family) => Object.entries(family))),
     ...hashFieldMakers(test),
     ...scriptMakers(nextCommand),
     ...largeStringMakers(),

@@ -6,20 +6,13 @@ import { encodeBucket } from '../../src/store/bucket-codec.js';
 import type { CommandDefinition } from '../../src/store/command.js';
 import { keyCount, keyIndex, shapeOf } from '../../src/store/command-keys.js';
 import { ALL_COMMANDS } from '../../src/store/registry.js';
-import {
-  HASH_MAKERS,
-  LIST_MAKERS,
-  SET_MAKERS,
-  SORTED_SET_MAKERS,
-} from '../store/differential/collections.js';
-import { GEO_MAKERS, PLACES } from '../store/differential/geo.js';
-import { SORT_MAKERS, SORTED_DATA } from '../store/differential/sort.js';
-import { STREAM_MAKERS } from '../store/differential/streams.js';
-import { DUMPS, STRING_MAKERS } from '../store/differential/strings.js';
+import { PLACES } from '../store/differential/geo.js';
+import { SORTED_DATA } from '../store/differential/sort.js';
+import { DUMPS } from '../store/differential/strings.js';
 import { WAITING_MAKERS } from '../store/differential/waiting.js';
-import { generator, type Makers, one } from '../store/differential/words.js';
+import { generator, one } from '../store/differential/words.js';
 import { bucketOf, bytes, command, type Word } from '../support/test-machine.js';
-import { createMakers } from './makers.js';
+import { createMakers, FAMILIES } from './makers.js';
 import {
   applyStep,
   createMachine,
@@ -32,31 +25,13 @@ import {
 const ENTRIES_PER_PHASE = 120;
 const SESSION = '0123456789abcdef';
 const GENERIC = ['del', 'rename', 'copy', 'expire', 'dump', 'restore', 'quoin.eval', 'quoin.exec'];
-const FAMILIES = [
-  STRING_MAKERS,
-  HASH_MAKERS,
-  SET_MAKERS,
-  LIST_MAKERS,
-  SORTED_SET_MAKERS,
-  STREAM_MAKERS,
-  SORT_MAKERS,
-  GEO_MAKERS,
-  WAITING_MAKERS,
-];
 
 const pick = generator(1);
 const test = createMachine();
 const steps: RecordedStep[] = [];
 /** The commands from which the present phase picks. */
 let names: readonly string[] = [];
-const ownMakers = createMakers(test, () => {
-  const name = one(
-    pick,
-    names.filter((each) => !each.startsWith('quoin.')),
-  );
-  return [name, ...makers[name]!(pick)];
-});
-const makers: Makers = Object.fromEntries([...FAMILIES, ownMakers].flatMap((each) => Object.entries(each)));
+const makers = createMakers(test, () => names);
 
 function add(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): void {
   // Some commands repeat the sequence before them, as the retries of a client do.
