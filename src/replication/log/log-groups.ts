@@ -346,11 +346,17 @@ export class LogGroups implements ReplicationRuntime {
     return logNumberOf(this.host.protocol, group);
   }
 
+  /** Returns whether this node has a log of the group. That proves its membership also when its store is lost. */
+  hasLog(group: number): boolean {
+    return this.host.log.group(this.logOf(group)).lastIndex() > 0;
+  }
+
   /** Returns whether this node is a founder of the group or has stored data of it. If not, the group's leader makes this node a member. */
   #hasBegun(map: ClusterMap, group: GroupDescription): boolean {
     return (
       logFoundersOf(map, this.replication, group).includes(this.#member) ||
-      this.host.engines.note(groupNoteName(this.logOf(group.id))) !== undefined
+      this.host.engines.note(groupNoteName(this.logOf(group.id))) !== undefined ||
+      this.hasLog(group.id)
     );
   }
 
