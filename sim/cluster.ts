@@ -27,6 +27,7 @@ import { Power } from './power.js';
 import type { SeededRandom } from './random.js';
 import { withLostSegments, withRottenEntries } from './rotten-log.js';
 import type { ScheduledEvent, Scheduler, SimulatedProcess } from './scheduler.js';
+import { findShardNodeId } from './shards.js';
 import { NodeStorage } from './storage.js';
 import type { Swarm } from './swarm.js';
 import { Underway } from './underway.js';
@@ -171,7 +172,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
       );
       return {
         index,
-        id: `n${index + 1}`,
+        id: swarm.topology === 'static' ? findShardNodeId(index, options.nodes) : `n${index + 1}`,
         machine,
         storage,
         state: 'down',

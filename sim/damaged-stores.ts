@@ -1,9 +1,10 @@
 /**
- * Damages the stores of nodes on their disks, whether the nodes are running or not. A run has one of two kinds of damage:
+ * Damages the stores of nodes on their disks, whether the nodes are running or not. A run has one of three kinds of damage:
  *
  * - on any nodes, even on all, records change and pages become unreadable. Each part of the key space is damaged on only one
  *   node;
- * - a single node loses any amount of data: its whole store, its notes, or everything since an earlier checkpoint.
+ * - a single node loses any amount of data: its whole store, its notes, or everything since an earlier checkpoint;
+ * - most members of a group do so at once (`majority-loss.ts`).
  *
  * So no record is damaged on every replica, and at the end all damage must have been found and repaired.
  */
@@ -11,6 +12,7 @@ import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../src/base/slots.js'
 import { SimulationViolation } from './checkers/violation.js';
 import type { ClusterNode, SimulatedCluster } from './cluster.js';
 import type { SimulatedDiskContents } from './disk-store.js';
+import { MajorityLoss } from './majority-loss.js';
 import type { SeededRandom } from './random.js';
 import { countDamage, isOfBucket } from './salvage.js';
 import type { StorageImage } from './storage.js';
@@ -27,6 +29,7 @@ export class DamagedStores {
   readonly #downMeanMs: number;
   /** The only node whose store is damaged, in runs of the second kind. */
   readonly #victim: ClusterNode | undefined;
+  readonly #majorityLoss: MajorityLoss | undefined;
   #earlier: StorageImage | undefined;
   #isStopped = false;
   #nextLookMs = 0;
@@ -40,13 +43,18 @@ export class DamagedStores {
     this.#everyMs = swarm.damageStoresEveryMs;
     this.#downMeanMs = swarm.downMeanMs;
     this.#victim = random.chance(swarm.lostStoreRate) ? random.pick(cluster.nodes) : undefined;
+    if (swarm.losesMostStores)
+      this.#majorityLoss = new MajorityLoss(cluster, random, (node, earlier) =>
+        this.#whileDown(node, true, () => this.#loseStore(node, earlier)),
+      );
   }
 
   start(): void {
     if (this.#everyMs === 0 || this.#cluster.nodes.length < 3) return;
     this.#cluster.later(this.#random.exponential(this.#everyMs), () => {
       if (this.#isStopped) return;
-      this.#damage();
+      if (this.#majorityLoss === undefined) this.#damage();
+      else this.#majorityLoss.strike();
       this.start();
     });
   }
@@ -64,7 +72,12 @@ export class DamagedStores {
       const isStopped = random.chance(0.5);
       for (const node of damaged) this.#whileDown(node, isStopped, () => this.#spoilAll(node));
     } else if (random.chance(0.5)) this.#whileDown(victim, random.chance(0.5), () => this.#spoilAll(victim));
-    else this.#whileDown(victim, true, () => this.#loseStore(victim));
+    else
+      this.#whileDown(victim, true, () => {
+        const earlier = this.#earlier;
+        this.#earlier = victim.storage.image();
+        this.#loseStore(victim, earlier);
+      });
   }
 
   /** Runs `work` on a stopped node, or on one that is running and may notice the damage at any time. */
@@ -76,10 +89,8 @@ export class DamagedStores {
   }
 
   /** Removes the store, or restores an earlier state of it, as if writes had been lost or misdirected. */
-  #loseStore({ storage }: ClusterNode): void {
+  #loseStore({ storage }: ClusterNode, earlier: StorageImage | undefined): void {
     this.stores++;
-    const earlier = this.#earlier;
-    this.#earlier = storage.image();
     const what = this.#random.pick(['gone', 'earlier', 'notes'] as const);
     if (what === 'gone') storage.wipe();
     else if (what === 'earlier' && earlier !== undefined) storage.putBack(earlier);

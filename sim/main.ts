@@ -4,6 +4,7 @@
  */
 
 import { parseArgs } from 'node:util';
+import { isTopology } from '../src/topology/names.js';
 import { UPDATED } from './level-mutations.js';
 import { MUTATIONS, mutationByName } from './mutations.js';
 import { type RunResult, runSimulation } from './run.js';
@@ -17,7 +18,7 @@ Runs a cluster of real nodes under virtual time, breaks what can break, and chec
   --seeds COUNT     number of seeds to run, counting up from --seed
   --steps N         events per run (default 100000)
   --nodes N         nodes of the cluster (default 5)
-  --topology NAME   managed (default), or chord: a ring without a master, with eventual buckets alone
+  --topology NAME   managed (default); static: shards with primaries; chord: a ring with eventual buckets alone
   --updates         start nodes with a newer release, and take them back
   --mutation NAME   plant a bug; 'list' names them
   --json            one JSON line per run
@@ -78,8 +79,7 @@ function readSettings(args: string[]): Settings | 'help' {
   if (seeds > 1 && !/^\d+$/.test(seed))
     throw new UsageError('--seeds counts up from a --seed that is a number');
   const topology = text('topology') ?? 'managed';
-  if (topology !== 'managed' && topology !== 'chord')
-    throw new UsageError('--topology must be managed or chord');
+  if (!isTopology(topology)) throw new UsageError('--topology must be managed, static or chord');
   const mutation = text('mutation');
   if (mutation !== undefined && mutation !== 'list' && mutationByName(mutation) === undefined)
     throw new UsageError(`no mutation ${mutation}; --mutation list names them`);
@@ -100,9 +100,9 @@ export function replayCommand(
   seed: string,
   { steps, nodes, topology, mutation, updates }: Omit<Settings, 'seed' | 'seeds' | 'json'>,
 ): string {
-  const ring = topology === 'chord' ? ' --topology chord' : '';
+  const chosen = topology === 'managed' ? '' : ` --topology ${topology}`;
   const planted = mutation === undefined ? '' : ` --mutation ${mutation}`;
-  return `quoin sim --seed ${seed} --steps ${steps} --nodes ${nodes}${ring}${updates === true ? ' --updates' : ''}${planted}`;
+  return `quoin sim --seed ${seed} --steps ${steps} --nodes ${nodes}${chosen}${updates === true ? ' --updates' : ''}${planted}`;
 }
 
 export async function runSimCommand(args: string[]): Promise<number> {
@@ -129,7 +129,7 @@ export async function runSimCommand(args: string[]): Promise<number> {
   const focus: Focus = {
     ...(settings.updates === true ? UPDATED : {}),
     ...planted?.focus,
-    ...(topology === 'chord' ? { topology } : {}),
+    ...(topology === 'managed' ? {} : { topology }),
   };
   let failures = 0;
   try {

@@ -8,6 +8,7 @@ import { defaultConfiguration, type NodeConfiguration } from '../src/server/conf
 import { createNode } from '../src/server/create-node.js';
 import type { BucketSpecification, NodeServer } from '../src/server/types.js';
 import type { SimulatedProcess } from './scheduler.js';
+import { listShards } from './shards.js';
 import type { NodeStorage } from './storage.js';
 import type { Swarm } from './swarm.js';
 import { WITH_TWIN } from './twin.js';
@@ -96,6 +97,7 @@ function configurationOf(start: NodeStart): NodeConfiguration {
     cluster: {
       ...defaults.cluster,
       topology: swarm.topology,
+      ...(swarm.topology === 'static' ? { shards: listShards(addresses.length) } : {}),
       join: start.joins ? addresses.filter((other) => other !== address) : start.firstAddresses,
       raiseLevelAfterMs: RAISE_LEVEL_AFTER_MS,
       leaseReads: swarm.leaseReads,
@@ -120,8 +122,9 @@ function configurationOf(start: NodeStart): NodeConfiguration {
             keys: swarm.keysTogether ? 'together' : 'spread',
             historyBytes: swarm.historyBytes,
           },
-      eventualBucket(start, EVENTUAL_BUCKET, 2),
-      eventualBucket(start, LOOSE_BUCKET, 1),
+      ...(swarm.topology === 'static'
+        ? []
+        : [eventualBucket(start, EVENTUAL_BUCKET, 2), eventualBucket(start, LOOSE_BUCKET, 1)]),
       ...(swarm.evictingClients > 0 ? [evictingBucket(start)] : []),
       ...(swarm.secondReplication === ''
         ? []

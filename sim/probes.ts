@@ -44,10 +44,11 @@ export class Probes {
   /** `healthy` are the nodes whose copies of an eventual record count. */
   start(nodes: readonly ClusterNode[], healthy: readonly ClusterNode[] = nodes): void {
     const keys = probeKeys(this.#cluster);
+    const hasEventualBucket = this.#cluster.layout.buckets.some(({ name }) => name === EVENTUAL_BUCKET);
     for (const node of nodes)
       for (const key of keysOf(node, keys)) {
         for (const bucket of this.#buckets) this.#probe(node, bucket, key);
-        if (this.#hasQuorum(key, healthy)) this.#probe(node, EVENTUAL_BUCKET, key);
+        if (hasEventualBucket && this.#hasQuorum(key, healthy)) this.#probe(node, EVENTUAL_BUCKET, key);
       }
   }
 

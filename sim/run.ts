@@ -14,6 +14,7 @@
  */
 
 import { SLOT_COUNT } from '../src/base/slots.js';
+import { isDecidedByHand } from '../src/cluster/map.js';
 import { canSpareNode } from './absence.js';
 import { Checkers } from './checkers/checkers.js';
 import { EventualKeys } from './checkers/eventual-keys.js';
@@ -258,6 +259,11 @@ class Run {
     return this.#swarm.topology === 'chord';
   }
 
+  /** Whether all groups serve without any one of their members. A shard without elections needs its primary. */
+  get #toleratesFailure(): boolean {
+    return this.#cluster.nodes.length > 2 && !this.#cluster.layout.groups.some(isDecidedByHand);
+  }
+
   get #hasSecondBucket(): boolean {
     return this.#swarm.secondReplication !== '';
   }
@@ -419,7 +425,7 @@ class Run {
       isAnyWiped: nodes.some(({ wiped }) => wiped),
       logFaults: rottenLogs + misplacedDisks + bitFlips,
     };
-    if (this.#swarm.healOnlyMajority && nodes.length > 2 && canSpareNode(this.#swarm, losses)) {
+    if (this.#swarm.healOnlyMajority && this.#toleratesFailure && canSpareNode(this.#swarm, losses)) {
       const dead = this.#random.fork('heal').pick(nodes);
       dead.retired = true;
       this.#cluster.kill(dead, 'keep');
@@ -454,7 +460,7 @@ class Run {
 
   async #endurance(): Promise<void> {
     const { nodes } = this.#cluster;
-    if (lastingFaultOf(this.#swarm) === 'none' || nodes.length < 3) return;
+    if (lastingFaultOf(this.#swarm) === 'none' || !this.#toleratesFailure) return;
     if (nodes.some(({ wiped, state }) => wiped || state !== 'running')) return;
     const endurance = new Endurance(this.#cluster, this.#swarm, this.#random.fork('endurance'));
     endurance.begin();
@@ -553,6 +559,7 @@ class Run {
   }
 
   async #converge(): Promise<void> {
+    if (this.#swarm.topology === 'static') return;
     const convergence = new Convergence({
       cluster: this.#cluster,
       swarm: this.#swarm,

@@ -1,5 +1,6 @@
 /** Planted bugs of nodes whose disk stores are damaged, or lose slots: see `mutations.ts`. */
 import { UNREADABLE } from '../src/protocol/quorum/types.js';
+import { LogGroups } from '../src/replication/log/log-groups.js';
 import { SlotJudge } from '../src/replication/log/slot-judge.js';
 import { DamagedRecords } from '../src/store/damaged-records.js';
 import { QuorumStore } from '../src/store/quorum/quorum-store.js';
@@ -73,7 +74,32 @@ const EVENTUAL_ALONE: Focus = {
   pastReadRate: 0.5,
 };
 
+/** Disks are replaced, and later most members of a group lose their stores at once. Runs are quiet otherwise, because each recovery takes seconds. */
+export const LOST_MAJORITY: Focus = {
+  ...DAMAGED_STORES,
+  ...QUICK,
+  losesMostStores: true,
+  damageStoresEveryMs: 100,
+  crashEveryMs: 0,
+  electionTimeoutMs: 300,
+  heartbeatIntervalMs: 100,
+  registerClients: 2,
+  counterClients: 1,
+  transferClients: 0,
+  expiryClients: 0,
+  bucketClients: 0,
+  thinkMeanMs: 100,
+};
+
 export const STORE_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'lost-store-ends-membership',
+    sentence:
+      'A member that has joined its group later and lost its store waits for a leader to admit it again.',
+    focus: LOST_MAJORITY,
+    steps: 40_000,
+    apply: () => patchMethod(LogGroups.prototype, 'hasLog', () => () => false),
+  },
   {
     name: 'damaged-record-is-absent',
     sentence:

@@ -30,8 +30,8 @@ export type LastingFault = 'none' | 'hanging disk' | 'broken link';
 
 /** The faults and clients of a run. Names that end in `EveryMs` are mean intervals in virtual milliseconds; 0: never. */
 export interface Swarm {
-  /** Determines how the cluster map is decided. A ring (`chord`) has only eventual buckets. */
-  readonly topology: Exclude<TopologyName, 'static'>;
+  /** Determines how the cluster map is decided. A ring (`chord`) has only eventual buckets, a `static` store only ones with a primary. */
+  readonly topology: TopologyName;
   /** Limits that are smaller than in production. */
   readonly limits: LimitChanges;
   readonly network: NetworkFaults;
@@ -148,6 +148,8 @@ export interface Swarm {
   readonly damageStoresEveryMs: number;
   /** Probability that a single node loses everything, instead of several nodes losing some data. */
   readonly lostStoreRate: number;
+  /** Instead of other damage to stores, most members of a group lose theirs at once. */
+  readonly losesMostStores: boolean;
   /** Keys of eventual buckets get other replicas. Buckets that replicate a log must then have no clients. */
   readonly replicaChangesEveryMs: number;
   /** Members of a ring leave, die and join. */
@@ -190,6 +192,7 @@ export function focusSwarm(swarm: Swarm, focus: Focus): Swarm {
             blackoutEveryMs: 0,
             fullDiskEveryMs: 0,
             damageStoresEveryMs: 0,
+            losesMostStores: false,
             watchClients: 0,
             historyBytes: 0,
           }
@@ -205,6 +208,7 @@ export function focusSwarm(swarm: Swarm, focus: Focus): Swarm {
     }),
   );
   if (focused.topology === 'chord') return withoutLogs(focused);
+  if (focused.topology === 'static') return withFixedShards(focused);
   return withReplacements({ ...focused, ringChangesEveryMs: 0 });
 }
 
@@ -231,6 +235,27 @@ function withReplacements(swarm: Swarm): Swarm {
     logNodes: 0,
     lastingFault: 'none',
     healOnlyMajority: false,
+  };
+}
+
+/** A file fixes the nodes, their addresses and the buckets, and all buckets have primaries. */
+function withFixedShards(swarm: Swarm): Swarm {
+  return {
+    ...swarm,
+    replication: 'primary',
+    secondReplication: '',
+    keysTogether: false,
+    bucketClients: 0,
+    eventualClients: 0,
+    looseClients: 0,
+    evictingClients: 0,
+    moveRate: 0,
+    exchangeEveryMs: 0,
+    moveSlotsEveryMs: 0,
+    replicaChangesEveryMs: 0,
+    ringChangesEveryMs: 0,
+    replaceNodesEveryMs: 0,
+    logNodes: 0,
   };
 }
 
@@ -284,6 +309,8 @@ function withDamagedStores(swarm: Swarm): Swarm {
     replicaChangesEveryMs: 0,
     loseSlotsEveryMs: 0,
     fullDiskEveryMs: 0,
+    // Records of eventual buckets may exist only in the lost stores.
+    eventualClients: swarm.losesMostStores ? 0 : swarm.eventualClients,
     // A write that a single replica has acknowledged may exist on only one disk.
     looseClients: 0,
     evictingClients: 0,
@@ -505,6 +532,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     loseSlotsEveryMs: 0,
     damageStoresEveryMs: random.fork('damaged stores').pick([0, 0, 0, 0, 0, 0, 0, 0, 300, 1500]),
     lostStoreRate: 0.4,
+    losesMostStores: random.fork('most stores').chance(0.25),
     replicaChangesEveryMs: 0,
     ringChangesEveryMs: random.fork('ring changes').pick([0, 500, 2000]),
     replaceNodesEveryMs: 0,

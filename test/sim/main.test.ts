@@ -50,13 +50,13 @@ describe('quoin sim', () => {
     expect(out).toContain('2 of 2 seeds held');
   });
 
-  it('runs a ring without a master', async () => {
-    expect(await runSimCommand(['--topology', 'chord', '--seed', '2', '--steps', '2000'])).toBe(0);
-    expect(out).toContain('topology=chord');
+  it.each(['chord', 'static'])('runs the topology %s', async (topology) => {
+    expect(await runSimCommand(['--topology', topology, '--seed', '2', '--steps', '2000'])).toBe(0);
+    expect(out).toContain(`topology=${topology}`);
   });
 
   it.each([
-    [['--topology', 'static'], '--topology must be managed or chord'],
+    [['--topology', 'star'], '--topology must be managed, static or chord'],
     [['--steps', 'many'], '--steps must be an integer'],
     [['--nodes', '0'], '--nodes must be an integer'],
     [['--mutation', 'none-such'], 'no mutation none-such'],

@@ -4,7 +4,7 @@ import { LOCKED } from '../../sim/lock-mutations.js';
 import { ROTTEN_LOGS } from '../../sim/log-mutations.js';
 import { CHANGING_REPLICAS } from '../../sim/replica-mutations.js';
 import { runSimulation } from '../../sim/run.js';
-import { DAMAGED_STORES } from '../../sim/store-mutations.js';
+import { DAMAGED_STORES, LOST_MAJORITY } from '../../sim/store-mutations.js';
 import type { Focus } from '../../sim/swarm.js';
 import { WATCHED } from '../../sim/watch-mutations.js';
 import { effort, variants } from '../support/effort.js';
@@ -66,6 +66,8 @@ const AIMED: readonly (readonly [name: string, focus: Focus])[] = [
   ],
   ['when logs rot, on all nodes too', ROTTEN_LOGS],
   ['when disk stores are damaged, or lost', DAMAGED_STORES],
+  ['when most members of a group lose their stores at once', LOST_MAJORITY],
+  ['in a static store', { topology: 'static' }],
   ['when keys of eventual buckets get other replicas', CHANGING_REPLICAS],
   [
     'when members of groups are exchanged, and with them replicas of eventual buckets',
