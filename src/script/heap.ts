@@ -13,7 +13,7 @@ const ALWAYS_ALLOWED_BYTES = 16 * 1024 * 1024;
 /** After a collection this share of each limit applies, so that a script just below a limit cannot cause one at every check. */
 const SHARE_AFTER_COLLECTION = 0.9;
 
-let collect: (() => void) | undefined;
+let collect: (() => unknown) | undefined;
 
 function collectGarbage(): void {
   collect ??= globalThis.gc;

@@ -15,7 +15,7 @@ import { HeapGuard } from './heap.js';
 /** The steps of a counted run: less than the time for which a leader may be silent. */
 export const MAX_STEPS = 1_000_000;
 /** The work of a counted run. One unit is a simple operation, or a copy of `STEP_BYTES`. */
-export const MAX_WORK = 100_000_000;
+const MAX_WORK = 100_000_000;
 /** Bytes that are handled in one step. */
 export const STEP_BYTES = 32;
 /** Reading or comparing a shorter string is not metered. */
