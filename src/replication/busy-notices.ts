@@ -18,8 +18,8 @@ import type { MessageReceiver } from './runtime.js';
 
 /** A peer that has not acknowledged by then is busy itself, and finds the notice when it reads its socket again. */
 const ACKNOWLEDGEMENT_MS = 50;
-/** After its work a node still has to write the result and to send heartbeats. */
-const RECOVERY_MS = 1000;
+/** After its work a node writes the result and collects its garbage. It counts as busy for as long again as it has worked, and at least this long. */
+const MIN_RECOVERY_MS = 1000;
 
 type Notice =
   | { readonly kind: 'busy'; readonly id: number; readonly durationMs: number }
@@ -43,7 +43,7 @@ export interface BusyNoticesHost {
 export class BusyNotices implements MessageReceiver, TurnParticipant {
   readonly messageKinds: readonly MessageKind[] = [MESSAGE.busy];
   readonly #host: BusyNoticesHost;
-  readonly #busyUntilMs = new Map<NodeId, number>();
+  readonly #busy = new Map<NodeId, { readonly sinceMs: number; readonly untilMs: number }>();
   #state: 'idle' | 'sent' | 'acknowledged' | 'ready' | 'working' = 'idle';
   #id = 0;
   #announcedMs = 0;
@@ -71,8 +71,9 @@ export class BusyNotices implements MessageReceiver, TurnParticipant {
   }
 
   #sendNotice(durationMs: number): void {
-    const { peers, clock } = this.#host;
+    const { self, peers, clock } = this.#host;
     this.#announcedMs = durationMs;
+    this.#noteBusy(self, durationMs);
     const notice = { kind: 'busy', id: ++this.#id, durationMs } as const;
     for (const peer of peers.linkedIds()) if (this.#send(peer, notice)) this.#awaitedPeers.add(peer);
     this.#state = this.#awaitedPeers.size === 0 ? 'ready' : 'sent';
@@ -107,30 +108,42 @@ export class BusyNotices implements MessageReceiver, TurnParticipant {
 
   endTurn(): void {
     if (this.#state !== 'ready' && this.#state !== 'working') return;
-    const { self, clock, peers } = this.#host;
+    const { self, peers } = this.#host;
     this.#state = 'idle';
-    this.#busyUntilMs.set(self, clock.monotonicMs() + RECOVERY_MS);
+    this.#noteDone(self);
     for (const peer of peers.linkedIds()) this.#send(peer, { kind: 'done' });
     this.#wake();
   }
 
   receive(from: NodeId, _kind: MessageKind, _group: number, body: Buffer): void {
     const notice = decode(NOTICE, body);
-    const nowMs = this.#host.clock.monotonicMs();
-    if (notice.kind === 'done') this.#busyUntilMs.set(from, nowMs + RECOVERY_MS);
+    if (notice.kind === 'done') this.#noteDone(from);
     else if (notice.kind === 'busy') {
-      this.#busyUntilMs.set(from, nowMs + notice.durationMs + RECOVERY_MS);
+      this.#noteBusy(from, notice.durationMs);
       this.#send(from, { kind: 'acknowledged', id: notice.id });
     } else if (notice.id === this.#id && this.#awaitedPeers.delete(from) && this.#awaitedPeers.size === 0)
       this.#acknowledged();
   }
 
+  #noteBusy(node: NodeId, durationMs: number): void {
+    const sinceMs = this.#host.clock.monotonicMs();
+    this.#busy.set(node, { sinceMs, untilMs: sinceMs + durationMs + MIN_RECOVERY_MS });
+  }
+
+  #noteDone(node: NodeId): void {
+    const nowMs = this.#host.clock.monotonicMs();
+    const { sinceMs = nowMs, untilMs = nowMs } = this.#busy.get(node) ?? {};
+    // A notice that has run out, or was lost, says nothing about how long the work took.
+    const workedMs = nowMs < untilMs ? nowMs - sinceMs : 0;
+    this.#busy.set(node, { sinceMs: nowMs, untilMs: nowMs + Math.max(MIN_RECOVERY_MS, workedMs) });
+  }
+
   /** Returns whether a node, which may be this one, is working or has only just finished. */
   isBusy(node: NodeId, nowMs: number): boolean {
-    return (this.#busyUntilMs.get(node) ?? 0) > nowMs;
+    return (this.#busy.get(node)?.untilMs ?? 0) > nowMs;
   }
 
   peerDead(node: NodeId): void {
-    this.#busyUntilMs.delete(node);
+    this.#busy.delete(node);
   }
 }

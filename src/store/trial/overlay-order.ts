@@ -20,6 +20,7 @@ export class OverlayOrder implements KeyRanks {
   readonly #meter: (bytes: number) => void;
   readonly #added = new SortedKeys();
   readonly #removed = new SortedKeys();
+  readonly #storedRanks = new Map<string, number>();
 
   /** `meter` is called for each key that is visited, and may end the trial. */
   constructor(stored: KeyRanks, meter: (bytes: number) => void) {
@@ -40,12 +41,25 @@ export class OverlayOrder implements KeyRanks {
     return this.#stored.rankOf(key) + this.#added.countBefore(name) - this.#removed.countBefore(name);
   }
 
+  /** Returns the stored rank of an added or removed key. Searches ask for the same few again and again. */
+  #findStoredRank(name: string): number {
+    let rank = this.#storedRanks.get(name);
+    if (rank === undefined) {
+      rank = this.#stored.rankOf(toKey(name));
+      this.#storedRanks.set(name, rank);
+    }
+    return rank;
+  }
+
   keyAt(rank: number): Buffer | undefined {
     this.#meter(0);
     const added = this.#added;
-    const addedBefore = bisect(added.size, (i) => this.rankOf(toKey(added.at(i)!)) < rank);
-    const next = added.at(addedBefore);
-    if (next !== undefined && this.rankOf(toKey(next)) === rank) return toKey(next);
+    const findRank = (i: number): number => {
+      const name = added.at(i)!;
+      return this.#findStoredRank(name) + i - this.#removed.countBefore(name);
+    };
+    const addedBefore = bisect(added.size, (i) => findRank(i) < rank);
+    if (addedBefore < added.size && findRank(addedBefore) === rank) return toKey(added.at(addedBefore)!);
     return this.#findKept(rank - addedBefore);
   }
 
@@ -53,7 +67,7 @@ export class OverlayOrder implements KeyRanks {
   #findKept(rank: number): Buffer | undefined {
     if (rank < 0) return undefined;
     const removed = this.#removed;
-    const removedBefore = bisect(removed.size, (i) => this.#stored.rankOf(toKey(removed.at(i)!)) - i <= rank);
+    const removedBefore = bisect(removed.size, (i) => this.#findStoredRank(removed.at(i)!) - i <= rank);
     return this.#stored.keyAt(rank + removedBefore);
   }
 

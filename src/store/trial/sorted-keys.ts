@@ -1,9 +1,9 @@
 /**
  * A sorted set of byte strings with access by rank. The strings are latin-1, so JavaScript orders them by their bytes. They are
- * kept in chunks, which keeps an insertion cheap also among millions of them.
+ * kept in chunks, which keeps an insertion cheap also among millions of them, and are sorted in only when the order is needed.
  */
 
-const MAX_CHUNK_LENGTH = 1024;
+const MAX_CHUNK_LENGTH = 512;
 
 /** Returns the first of `count` positions for which `isBefore` is false. It must be false for all later ones too. */
 export function bisect(count: number, isBefore: (position: number) => boolean): number {
@@ -22,12 +22,23 @@ export class SortedKeys {
   readonly #chunks: string[][] = [];
   /** The rank of each chunk's first key. A change cuts this list off, and `#rankChunks` completes it again. */
   readonly #firstRanks: number[] = [];
+  readonly #unsorted = new Set<string>();
 
   /** Adds a key that the set does not have. */
   add(key: string): void {
+    this.size++;
+    this.#unsorted.add(key);
+  }
+
+  #sort(): void {
+    if (this.#unsorted.size === 0) return;
+    for (const key of [...this.#unsorted].sort()) this.#insert(key);
+    this.#unsorted.clear();
+  }
+
+  #insert(key: string): void {
     const at = this.#findChunk(key);
     const chunk = this.#chunks[at];
-    this.size++;
     if (chunk === undefined) {
       this.#chunks.push([key]);
       return;
@@ -43,13 +54,14 @@ export class SortedKeys {
 
   /** Removes a key that the set has. */
   delete(key: string): void {
+    this.size--;
+    if (this.#unsorted.delete(key)) return;
     const at = this.#findChunk(key);
     const chunk = this.#chunks[at]!;
     chunk.splice(
       bisect(chunk.length, (i) => chunk[i]! < key),
       1,
     );
-    this.size--;
     if (chunk.length === 0) this.#chunks.splice(at, 1);
     this.#forgetRanksAfter(at - 1);
   }
@@ -57,6 +69,7 @@ export class SortedKeys {
   /** Returns the number of keys before this one, which need not be in the set. */
   countBefore(key: string): number {
     if (this.size === 0) return 0;
+    this.#sort();
     const at = this.#findChunk(key);
     const chunk = this.#chunks[at]!;
     return this.#rankChunks()[at]! + bisect(chunk.length, (i) => chunk[i]! < key);
@@ -64,6 +77,7 @@ export class SortedKeys {
 
   at(rank: number): string | undefined {
     if (rank < 0 || rank >= this.size) return undefined;
+    this.#sort();
     const firstRanks = this.#rankChunks();
     const at = bisect(firstRanks.length, (i) => firstRanks[i]! <= rank) - 1;
     return this.#chunks[at]![rank - firstRanks[at]!];
