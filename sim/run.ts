@@ -236,7 +236,7 @@ class Run {
       { workload: new ExpiryWorkload(this.#expiryJudgement()), clients: swarm.expiryClients },
       { workload: new BucketWorkload(this.#cluster), clients: swarm.bucketClients },
       { workload: new RecentReadsWorkload(), clients: swarm.recentReadClients },
-      { workload: new WatchWorkload(this.#cluster, counters), clients: swarm.watchClients },
+      { workload: new WatchWorkload(this.#cluster, counters, swarm), clients: swarm.watchClients },
       { workload: new LockWorkload(), clients: swarm.lockClients },
       { workload: new TicketWorkload(), clients: swarm.ticketClients },
       { workload: new QueueWorkload(this.#cluster), clients: swarm.queueClients },

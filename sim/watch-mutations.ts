@@ -1,10 +1,12 @@
 /** Planted bugs in watches. */
 import { FeedSource } from '../src/server/watches/feed-source.js';
 import { ChangeFeed } from '../src/store/feed/change-feed.js';
+import { ChangeHistory } from '../src/store/feed/change-history.js';
 import { StoredHistory } from '../src/store/feed/stored-history.js';
 import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
+import { FAULTS_OF_HISTORIES } from './workloads/watches.js';
 
 export const WATCHED: Focus = {
   watchClients: 4,
@@ -24,7 +26,29 @@ export const WATCHED: Focus = {
   lastingFault: 'none',
 };
 
+/** Slots move and the histories are tiny, but no member loses changes. So every reset is a violation. */
+const NEVER_RESET: Focus = {
+  ...WATCHED,
+  ...Object.fromEntries(FAULTS_OF_HISTORIES.map((name) => [name, 0])),
+  replication: 'raft',
+  crashEveryMs: 0,
+  awayEveryMs: 0,
+  wipeWithinMs: 0,
+  misplaceEveryMs: 0,
+  rotEveryMs: 0,
+  updateEveryMs: 0,
+  replaceNodesEveryMs: 0,
+  moveSlotsEveryMs: 300,
+  limits: { maxChangeHistoryBytes: 1024 },
+};
+
 export const WATCH_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'watch-resets-in-a-burst',
+    sentence: 'A history drops changes beyond its limit although a watcher is about to read them.',
+    focus: NEVER_RESET,
+    apply: () => patchMethod(ChangeHistory.prototype, 'retainAbove', () => () => {}),
+  },
   {
     name: 'watch-loses-changes-at-failover',
     sentence: 'A member that does not have all changes behind a position goes on with those that it has.',

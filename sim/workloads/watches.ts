@@ -1,7 +1,7 @@
 /**
  * Clients that watch all keys of the default bucket: at any node for a while, then at another one from where they were. Some take their
  * events slowly. `WatchedKeys` checks what they get, and in the end each must know what the bucket has. Again and again each asks for everything
- * that was acknowledged before, as caches do, and must have it when the node says so.
+ * that was acknowledged before, as caches do, and must have it when the node says so. Unless the faults of the run can cost every member its history, no watcher may be reset.
  */
 import { PositionTexts, type WatchPosition } from '../../src/server/watches/position.js';
 import type { Watch, WatchEvent } from '../../src/server/watches/watch.js';
@@ -9,6 +9,7 @@ import { SimulationViolation } from '../checkers/violation.js';
 import { WatchedKeys } from '../checkers/watched-keys.js';
 import { type SimulatedClient, textOf } from '../client.js';
 import type { ClusterNode } from '../cluster.js';
+import type { Swarm } from '../swarm.js';
 import { COUNTER_KEYS, type CounterWorkload } from './counters.js';
 import type { FinalRead, Workload } from './workload.js';
 
@@ -21,7 +22,21 @@ const SEEK_EVERY_MS = 50;
 const FINAL_SESSION_MS = 2000;
 const FINAL_TRIES = 20;
 
+/** Faults by which a member loses changes, or is out of reach for longer than a watcher waits for it. */
+export const FAULTS_OF_HISTORIES = [
+  'partitionEveryMs',
+  'brokenLinkEveryMs',
+  'pauseEveryMs',
+  'diskStallEveryMs',
+  'fullDiskEveryMs',
+  'loseSlotsEveryMs',
+  'damageStoresEveryMs',
+  'exchangeEveryMs',
+] as const satisfies readonly (keyof Swarm)[];
+
 export interface WatchedCluster {
+  /** Number of processes that have been killed. */
+  readonly kills: number;
   running(): readonly ClusterNode[];
   /** Runs `work` in the process of this node, if it lives. */
   within(id: string, work: () => void): void;
@@ -30,10 +45,12 @@ export interface WatchedCluster {
 class Watcher {
   readonly #cluster: WatchedCluster;
   readonly #counters: CounterWorkload;
+  readonly #swarm: Swarm;
   readonly keys = new WatchedKeys((key) => COUNTER_KEYS.includes(key));
   #after: string | undefined;
 
-  constructor(cluster: WatchedCluster, counters: CounterWorkload) {
+  constructor(cluster: WatchedCluster, counters: CounterWorkload, swarm: Swarm) {
+    this.#swarm = swarm;
     this.#cluster = cluster;
     this.#counters = counters;
   }
@@ -110,7 +127,21 @@ class Watcher {
     }
   }
 
+  get #mayBeReset(): boolean {
+    const { kills } = this.#cluster;
+    const swarm = this.#swarm;
+    // A new primary may lack changes that the watcher has seen.
+    return (
+      kills > 0 || swarm.replication === 'primary' || FAULTS_OF_HISTORIES.some((name) => swarm[name] > 0)
+    );
+  }
+
   #take(event: WatchEvent, textOfPosition: (position: WatchPosition) => string): void {
+    if (event.kind === 'reset' && !this.#mayBeReset)
+      throw new SimulationViolation(
+        'watches',
+        'a watcher was reset although no member can have lost its changes',
+      );
     this.keys.take(event);
     this.#after = textOfPosition(event.position);
   }
@@ -121,9 +152,11 @@ export class WatchWorkload implements Workload {
   operations = 0;
   readonly #cluster: WatchedCluster;
   readonly #counters: CounterWorkload;
+  readonly #swarm: Swarm;
   readonly #watchers = new Map<string, Watcher>();
 
-  constructor(cluster: WatchedCluster, counters: CounterWorkload) {
+  constructor(cluster: WatchedCluster, counters: CounterWorkload, swarm: Swarm) {
+    this.#swarm = swarm;
     this.#cluster = cluster;
     this.#counters = counters;
   }
@@ -132,7 +165,7 @@ export class WatchWorkload implements Workload {
     this.operations++;
     let watcher = this.#watchers.get(client.id);
     if (watcher === undefined) {
-      watcher = new Watcher(this.#cluster, this.#counters);
+      watcher = new Watcher(this.#cluster, this.#counters, this.#swarm);
       this.#watchers.set(client.id, watcher);
     }
     const { random } = client;
