@@ -115,6 +115,12 @@ export const LIMITS = {
   maxChangeHistoryBytes: 16 * MIB,
   /** Changes that wait until the disk takes them for the history of one bucket; past it the history begins again. */
   maxUnwrittenHistoryBytes: 64 * MIB,
+  /** A larger value is counted apart from its change in a history, and can be dropped without it. */
+  maxSmallChangeValueBytes: 16 * KIB,
+  /** What all histories of a node keep beyond their own limits, for watchers that keep up with a burst. */
+  maxExcessHistoryBytes: 256 * MIB,
+  /** Large values are left out of a history on disk while this much waits for the disk. */
+  maxUnwrittenValueBytes: 192 * MIB,
   /** Changes, and present records, in one answer to a node that follows a bucket. */
   maxChangesReadBytes: 1 * MIB,
   /** Events that wait for one watcher to take them; past it the watcher gets them from the history. */

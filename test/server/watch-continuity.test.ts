@@ -4,7 +4,6 @@ import { changeLimits, type LimitChanges } from '../../sim/limits.js';
 import { SLOT_COUNT, slotOf } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/server/node.js';
-import { HISTORY_LIMITS } from '../../src/store/feed/history-limits.js';
 import type { Word } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
 import { toPositionText, Watcher } from './support-watcher.js';
@@ -190,13 +189,7 @@ describe('with small histories', () => {
     Array.from({ length: count }, (_, i) => ['SETBIT', '{big}', i * 8 + 6, 1]);
 
   async function start(bucket: Partial<BucketSpecification> = {}): Promise<[Scene, Watcher]> {
-    const restore = changeLimits(SMALL);
-    const { maxExcessBytes } = HISTORY_LIMITS;
-    HISTORY_LIMITS.maxExcessBytes = 200_000;
-    restoreLimits = () => {
-      restore();
-      HISTORY_LIMITS.maxExcessBytes = maxExcessBytes;
-    };
+    restoreLimits = changeLimits({ ...SMALL, maxExcessHistoryBytes: 200_000 });
     const scene = await Scene.start(bucket);
     const own = Watcher.on(scene.node(1), { prefix: '{big}' });
     await scene.world.until('the watch begins', () => own.isBegun);

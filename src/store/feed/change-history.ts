@@ -9,7 +9,6 @@
  * - versions ascend. All changes of one command or transaction have the same version, and are dropped together.
  */
 import { LIMITS } from '../../base/limits.js';
-import { HISTORY_LIMITS } from './history-limits.js';
 
 export const CHANGE_TYPES = ['put', 'delete', 'expire', 'evict'] as const;
 
@@ -61,7 +60,7 @@ export function sizeOfChange({ key, value }: Change): number {
 }
 
 export function hasLargeValue({ value }: Change): boolean {
-  return value.length > HISTORY_LIMITS.maxSmallValueBytes;
+  return value.length > LIMITS.maxSmallChangeValueBytes;
 }
 
 export function omitValue(change: Change): Change {

@@ -3,8 +3,8 @@
  * reader may still need, so that a burst or a large value does not reset watchers that keep up.
  */
 
+import { LIMITS } from '../../base/limits.js';
 import type { ChangeHistory } from './change-history.js';
-import { HISTORY_LIMITS } from './history-limits.js';
 
 /** The histories are summed up after they have grown by this fraction of the budget. */
 const CHECKS_PER_BUDGET = 256;
@@ -29,10 +29,10 @@ export class HistoryBudget {
 
   noteGrowth(bytes: number): void {
     this.#uncheckedBytes += bytes;
-    if (this.#uncheckedBytes < HISTORY_LIMITS.maxExcessBytes / CHECKS_PER_BUDGET) return;
+    if (this.#uncheckedBytes < LIMITS.maxExcessHistoryBytes / CHECKS_PER_BUDGET) return;
     this.#uncheckedBytes = 0;
     const histories = this.#listHistories();
-    let overBytes = -HISTORY_LIMITS.maxExcessBytes;
+    let overBytes = -LIMITS.maxExcessHistoryBytes;
     for (const history of histories) overBytes += history.excessChangeBytes + history.excessValueBytes;
     while (overBytes > 0) {
       // Values go first, because only the watchers of their keys need them.

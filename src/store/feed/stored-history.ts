@@ -20,7 +20,6 @@ import type { GroupLog, WriteAheadLog } from '../../log/types.js';
 import { adoption, change, listOmitted, markOmitted, OMITTED_VALUES_LEVEL } from './change-codec.js';
 import type { Adoption, Term } from './change-feed.js';
 import { type Change, type HistoryPart, hasLargeValue, omitValue, sizeOfChange } from './change-history.js';
-import { HISTORY_LIMITS } from './history-limits.js';
 
 /** What a feed knows besides the changes, when a state is stored. */
 export interface HistoryMark {
@@ -99,7 +98,7 @@ export class StoredHistory {
     if (!hasLargeValue(change) || !this.takesOmittedValues) return false;
     const { length } = change.value;
     const waitingBytes = this.#unwrittenBytes + this.#gatheredBytes + length;
-    return length > this.maxBytes / 2 || waitingBytes > HISTORY_LIMITS.maxUnwrittenValueBytes;
+    return length > this.maxBytes / 2 || waitingBytes > LIMITS.maxUnwrittenValueBytes;
   }
 
   /** Returns whether `add` takes a change without its value. */
@@ -222,7 +221,7 @@ export class StoredHistory {
 
   #commit(sizeBytes: number): void {
     this.#unwrittenBytes += sizeBytes;
-    if (this.#unwrittenBytes > LIMITS.maxUnwrittenHistoryBytes + HISTORY_LIMITS.maxUnwrittenValueBytes)
+    if (this.#unwrittenBytes > LIMITS.maxUnwrittenHistoryBytes + LIMITS.maxUnwrittenValueBytes)
       this.#isBehind = true;
     this.#log.commit(() => {
       this.#unwrittenBytes -= sizeBytes;
