@@ -27,6 +27,7 @@ import { Power } from './power.js';
 import type { SeededRandom } from './random.js';
 import { withLostSegments, withRottenEntries } from './rotten-log.js';
 import type { ScheduledEvent, Scheduler, SimulatedProcess } from './scheduler.js';
+import { toScript } from './scripts.js';
 import { findShardNodeId } from './shards.js';
 import { NodeStorage } from './storage.js';
 import type { Swarm } from './swarm.js';
@@ -623,7 +624,10 @@ export class SimulatedCluster implements Gate, BucketAdministration {
       return;
     }
     const home = candidates.find(({ index }) => index === attempt.home);
-    this.attemptAt(home ?? random.pick(candidates), attempt, done);
+    const { scriptRate, topology } = this.#swarm;
+    const isScript =
+      scriptRate > 0 && topology !== 'chord' && attempt.bucket === 'default' && random.chance(scriptRate);
+    this.attemptAt(home ?? random.pick(candidates), isScript ? toScript(attempt, random) : attempt, done);
   }
 
   clusterTimeMs(random: SeededRandom): number | undefined {

@@ -52,6 +52,7 @@ import { PRIMARY_MUTATIONS } from './primary-mutations.js';
 import { QUEUE_MUTATIONS } from './queue-mutations.js';
 import { REPLACEMENT_MUTATIONS } from './replacement-mutations.js';
 import { REPLICA_MUTATIONS } from './replica-mutations.js';
+import { SCRIPT_MUTATIONS } from './script-mutations.js';
 import { STORE_MUTATIONS } from './store-mutations.js';
 import type { Focus } from './swarm.js';
 import { WATCH_MUTATIONS } from './watch-mutations.js';
@@ -624,6 +625,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...LEVEL_MUTATIONS,
   ...COLLECTION_MUTATIONS,
   ...QUEUE_MUTATIONS,
+  ...SCRIPT_MUTATIONS,
   ...PIECE_MUTATIONS,
 ];
 

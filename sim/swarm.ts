@@ -101,6 +101,8 @@ export interface Swarm {
   readonly lockClients: number;
   /** Clients that put members into sets and take them out. */
   readonly ticketClients: number;
+  /** The share of writes to the bucket `default` that are sent as scripts. */
+  readonly scriptRate: number;
   /** Clients that put elements into queues, and wait for them. */
   readonly queueClients: number;
   /** Clients that write strings which are long enough for pieces, if the limits are small. */
@@ -192,6 +194,7 @@ export function focusSwarm(swarm: Swarm, focus: Focus): Swarm {
             blackoutEveryMs: 0,
             fullDiskEveryMs: 0,
             damageStoresEveryMs: 0,
+            scriptRate: 0,
             losesMostStores: false,
             watchClients: 0,
             historyBytes: 0,
@@ -537,6 +540,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     ringChangesEveryMs: random.fork('ring changes').pick([0, 500, 2000]),
     replaceNodesEveryMs: 0,
     updateEveryMs: 0,
+    scriptRate: random.fork('scripts').pick([0, 0, 0, 0.1, 0.7]),
     logNodes: 0,
     healOnlyMajority: random.chance(0.4),
   };

@@ -1,0 +1,89 @@
+/** Planted bugs in the replication of scripts by their effects. */
+
+import { DataReplica } from '../src/replication/log/data-replica.js';
+import { BucketKeySpace } from '../src/store/key-space.js';
+import { SessionTable } from '../src/store/sessions.js';
+import { LateSlots } from '../src/store/slots/late-slots.js';
+import { EntryGuard } from '../src/store/trial/entry-guard.js';
+import { OverlayEngine } from '../src/store/trial/overlay-engine.js';
+import { Trial } from '../src/store/trial/trial.js';
+import { COLLECTIONS } from './collection-mutations.js';
+import type { Mutation } from './mutation.js';
+import { patchMethod, undoAll } from './patch.js';
+import type { Focus } from './swarm.js';
+
+/** Half of the writes are scripts, on keys that plain commands change too, while slots move and are lost and nodes crash. */
+export const SCRIPTS: Focus = {
+  ...COLLECTIONS,
+  scriptRate: 0.5,
+  ticketClients: 3,
+  counterClients: 6,
+  transferClients: 2,
+};
+
+/** The checker of watches knows strings only. */
+export const WATCHED_SCRIPTS: Focus = { ...SCRIPTS, ticketClients: 0, watchClients: 2 };
+
+/** Members go on proposing while the leader runs scripts, which is safe, and makes many trials outdated. */
+function keepProposing(): () => void {
+  return patchMethod(
+    DataReplica.prototype,
+    'hasRecentScripts',
+    () =>
+      function (this: DataReplica) {
+        return this.host.env.random.float() < 0.5;
+      },
+  );
+}
+
+export const SCRIPT_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'guard-ignored',
+    sentence: 'The effects of a script are applied although another entry has come before them.',
+    focus: { ...SCRIPTS, replication: 'mencius' },
+    apply: () => undoAll([keepProposing(), patchMethod(EntryGuard.prototype, 'admits', () => () => true)]),
+  },
+  {
+    name: 'trial-skips-plain-writes',
+    sentence: 'A script does not see the plain writes before it in its entry.',
+    focus: SCRIPTS,
+    apply: () => patchMethod(Trial.prototype, 'runPlain', () => () => true),
+  },
+  {
+    name: 'repeat-runs-in-trial',
+    sentence: 'A trial runs a repeated command, and the scripts that have seen it are applied.',
+    focus: { ...SCRIPTS, clientTimeoutMs: 30 },
+    apply: () =>
+      undoAll([
+        patchMethod(SessionTable.prototype, 'hasOutcome', () => () => false),
+        patchMethod(EntryGuard.prototype, 'noteRejected', () => () => {}),
+      ]),
+  },
+  {
+    name: 'late-slot-replays-outdated-entry',
+    sentence:
+      'A slot that catches up from the log applies commands that the other replicas have turned down.',
+    focus: { ...SCRIPTS, replication: 'mencius', moveSlotsEveryMs: 0, loseSlotsEveryMs: 60 },
+    apply: () => undoAll([keepProposing(), patchMethod(LateSlots.prototype, 'noteRefused', () => () => {})]),
+  },
+  {
+    name: 'effects-hidden-from-watchers',
+    sentence: 'The effects of a script carry no events.',
+    focus: WATCHED_SCRIPTS,
+    apply: () => patchMethod(OverlayEngine.prototype, 'noteChange', () => () => {}),
+  },
+  {
+    name: 'effects-keep-removed-records',
+    sentence: 'Applying effects writes records, but removes none.',
+    focus: SCRIPTS,
+    apply: () =>
+      patchMethod(
+        BucketKeySpace.prototype,
+        'applyEffect',
+        (apply) =>
+          function (this: BucketKeySpace, effect) {
+            if (effect.record !== undefined) apply.call(this, effect);
+          },
+      ),
+  },
+];

@@ -1,0 +1,72 @@
+/**
+ * Turns writes of any workload into scripts that do the same, so that the checkers of that workload judge scripts too: on collections,
+ * large strings, transactions and watched keys, and mixed with plain commands on the same keys.
+ */
+import { commandById, registeredCommand } from '../src/store/registry.js';
+import { ErrorReply } from '../src/store/reply.js';
+import { encodeCall } from '../src/store/scripts/script-call.js';
+import { hashOf } from '../src/store/scripts/sources.js';
+import { encodeTransaction, parseTransaction } from '../src/store/transaction.js';
+import type { Attempt } from './client.js';
+import type { SeededRandom } from './random.js';
+
+/** The replies of these commands pass through Lua unchanged. */
+const SCRIPTED = new Set([
+  'set',
+  'del',
+  'incr',
+  'incrby',
+  'append',
+  'setrange',
+  'sadd',
+  'spop',
+  'rpush',
+  'lpush',
+  'zadd',
+  'xadd',
+]);
+
+const QUICK = Buffer.from('return redis.call(unpack(ARGV))');
+/** Takes long enough to be announced. */
+const SLOW = Buffer.from("for i = 1, 400 do redis.call('PING') end return redis.call(unpack(ARGV))");
+/** Is ended after its write, which then must not have happened. */
+const ENDLESS = Buffer.from("redis.call(unpack(ARGV)) while true do redis.call('PING') end");
+const SLOW_SHARE = 0.01;
+const ENDLESS_SHARE = 0.0005;
+
+function toScriptArguments(source: Buffer, name: string, args: readonly Buffer[]): Buffer[] {
+  const call = { routingKey: args[0]!, hash: hashOf(source), source, keys: [], rights: Buffer.alloc(0) };
+  return encodeCall({ ...call, args: [Buffer.from(name), ...args] });
+}
+
+/** Replaces the last command of a transaction, so that its script sees what the others have written. */
+function scriptTransaction(attempt: Attempt, source: Buffer): Attempt {
+  const transaction = parseTransaction(attempt.args[1]!);
+  if (transaction instanceof ErrorReply) return attempt;
+  const commands = transaction.commands.map(({ bucketId, commandId, args }, i, { length }) => {
+    const definition = commandById(commandId)!;
+    if (i < length - 1 || !SCRIPTED.has(definition.name)) return { bucketId, definition, args };
+    return {
+      bucketId,
+      definition: registeredCommand('quoin.eval'),
+      args: toScriptArguments(source, definition.name, args),
+    };
+  });
+  return {
+    ...attempt,
+    args: encodeTransaction(attempt.args[0]!, transaction.watched, commands, transaction.token),
+  };
+}
+
+/** Returns an attempt at a linearizable bucket as a script, or unchanged when no script can stand for it. */
+export function toScript(attempt: Attempt, random: SeededRandom): Attempt {
+  const draw = random.float();
+  const source = draw < ENDLESS_SHARE ? ENDLESS : draw < SLOW_SHARE ? SLOW : QUICK;
+  if (attempt.command === 'quoin.exec') return scriptTransaction(attempt, source);
+  if (!SCRIPTED.has(attempt.command)) return attempt;
+  return {
+    ...attempt,
+    command: 'quoin.eval',
+    args: toScriptArguments(source, attempt.command, attempt.args),
+  };
+}
