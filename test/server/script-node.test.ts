@@ -7,23 +7,26 @@ import { openServer } from '../api/resp/test-server.js';
 import { bytes } from '../support/test-machine.js';
 import { NodeWorld } from './support-nodes.js';
 
-test.each(['quoin.eval-ro'])('%s gets INFO and the subscriptions of its node', async (command) => {
-  const world = new NodeWorld('script node', 1);
-  const node = (await world.startAll())[0]!;
-  node.scriptNode.info = () => new VerbatimReply('# Server');
-  node.channels.subscriptions.add('channel', bytes('news'), { receive: () => {} });
-  const source = bytes('return {redis.call("INFO"),redis.call("PUBSUB","NUMSUB","news")}');
-  const call = {
-    routingKey: bytes('a'),
-    hash: hashOf(source),
-    source,
-    keys: [],
-    args: [],
-    rights: bytes(''),
-  };
-  await world.run(node, ['SET', 'a', '1']);
-  expect(await world.run(node, [command, ...encodeCall(call)])).toEqual(['# Server', ['news', 1]]);
-});
+test.each(['quoin.eval', 'quoin.eval-ro'])(
+  '%s gets INFO and the subscriptions of its node',
+  async (command) => {
+    const world = new NodeWorld('script node', 1);
+    const node = (await world.startAll())[0]!;
+    node.scriptNode.info = () => new VerbatimReply('# Server');
+    node.channels.subscriptions.add('channel', bytes('news'), { receive: () => {} });
+    const source = bytes('return {redis.call("INFO"),redis.call("PUBSUB","NUMSUB","news")}');
+    const call = {
+      routingKey: bytes('a'),
+      hash: hashOf(source),
+      source,
+      keys: [],
+      args: [],
+      rights: bytes(''),
+    };
+    await world.run(node, ['SET', 'a', '1']);
+    expect(await world.run(node, [command, ...encodeCall(call)])).toEqual(['# Server', ['news', 1]]);
+  },
+);
 
 test('the RESP server answers the INFO of scripts', async () => {
   const { node } = await openServer();
