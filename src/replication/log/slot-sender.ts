@@ -24,6 +24,11 @@ import type { SlotReplica } from './slot-replica.js';
 import { CONTENT, SLOT_PROGRESS, type SlotQuestion, type WantedSlot } from './slot-transfer-codec.js';
 
 const WINDOW_CHUNKS = 4;
+/**
+ * Reading an empty slot takes time but adds almost no bytes. Without this limit one request reads all slots of a group at once, the
+ * receiver times out and asks again, and the repeated requests keep a slow node from doing anything else.
+ */
+const MAX_SLOTS_PER_CHUNK = 128;
 const RESEND_MS = 1000;
 const GIVE_UP_MS = 15_000;
 
@@ -190,7 +195,8 @@ export class SlotSender {
     writer.u32(0);
     let count = 0;
     let needsPause = false;
-    while (this.#nextSlot < slots.length && writer.totalBytes < LIMITS.maxFrameBytes / 2 && !needsPause) {
+    const endSlot = Math.min(slots.length, this.#nextSlot + MAX_SLOTS_PER_CHUNK);
+    while (this.#nextSlot < endSlot && writer.totalBytes < LIMITS.maxFrameBytes / 2 && !needsPause) {
       const wanted = slots[this.#nextSlot]!;
       const startAt = writer.lengthBytes;
       writer.u16(wanted.slot);
