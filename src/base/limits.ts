@@ -176,7 +176,9 @@ export const LIMITS = {
   recentReplyMs: 60_000,
   /** Values that one BITOP combines, the patterns of one SORT read, or the entries of a restored stream have, together: two of the greatest size. */
   maxCombinedBytes: 256 * MIB,
-  /** Elements of a collection that one COPY copies: it takes about a second, on every replica. */
+  /** Elements that one command or transaction reads or writes, from level 2 on. Its node does nothing else meanwhile, and holds them all in memory. */
+  maxCommandElements: 5_000_000,
+  /** Elements of a collection that one COPY copies at level 1: it takes about a second, on every replica. */
   maxCopiedElements: 65_536,
   /** Pairs of bytes that one LCS compares; this is as much work as some tens of thousands of usual commands. */
   maxComparedPairs: 8 * MIB,

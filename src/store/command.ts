@@ -10,6 +10,7 @@ import type { KeyPlaces } from '../base/key-places.js';
 import type { KeyRange } from '../base/key-range.js';
 import type { EngineRecord } from '../engine/types.js';
 import type { Elements } from './collections/collection.js';
+import type { CollectionSizes } from './collections/collection-sizes.js';
 import type { EncodingLimits } from './collections/encoding-limits.js';
 import type { KeyShape } from './command-keys.js';
 import type { ErrorReply, Reply } from './reply.js';
@@ -216,6 +217,11 @@ export interface CommandDefinition {
   readonly valueAfterKey?: number;
   /** Bytes that further commands will write, for which there must be room now. */
   readonly announcedBytes?: (args: readonly Buffer[]) => number;
+  /**
+   * For commands whose work grows with a collection: about how many elements it will read or write (`work-estimate.ts`).
+   * The arguments have the right number, but may be invalid.
+   */
+  readonly estimateElements?: (sizes: CollectionSizes, args: readonly Buffer[]) => number;
   /** True when it changes the state and must pass through the log. */
   readonly isWrite: boolean;
   readonly inEventualBuckets: EventualUse;

@@ -79,6 +79,7 @@ import {
   type LogEngineProvider,
   type SessionStamp,
 } from './types.js';
+import { WorkEstimate } from './work-estimate.js';
 
 export interface StateMachineOptions {
   readonly group: number;
@@ -413,6 +414,15 @@ class StateMachine implements GroupStateMachine {
         this.#slotOfFirstKey(bucketId, definition, args),
     };
     return new Trial(base, limits);
+  }
+
+  beginEstimate(): WorkEstimate {
+    return new WorkEstimate((bucketId) => {
+      const keyspace = this.#buckets.get(bucketId)?.keyspace;
+      const { version, logTimeMs } = this.#runner;
+      keyspace?.prepare(version, logTimeMs, logTimeMs, true);
+      return keyspace;
+    });
   }
 
   servesSlot({ bucketId, definition, args }: BucketCommand): boolean {

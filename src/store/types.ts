@@ -6,6 +6,7 @@
  * - a (session, sequence) is executed at most once, however often it is in the log; a repeat gets the first reply;
  * - versions within a group grow (`log-versions.ts`).
  */
+
 import type { ByteReader } from '../base/bytes.js';
 import type { KEY_PLACES } from '../base/key-places.js';
 import type { HostedBucket } from '../engine/engine-host.js';
@@ -30,6 +31,7 @@ import type { SlotRepairs } from './slots/slot-repairs.js';
 import type { SlotStream } from './slots/slot-stream.js';
 import type { SlotTable } from './slots/slot-table.js';
 import type { Trial, TrialLimits } from './trial/trial.js';
+import type { WorkEstimate } from './work-estimate.js';
 
 /**
  * Which keys are removed when a bucket has reached its `maxMemoryBytes`: none (writes are refused), the least recently used, the
@@ -242,6 +244,8 @@ export interface GroupStateMachine {
   apply(index: number, payload: Buffer, collectReplies: boolean): Reply[];
   /** Begins a trial of the commands of the next entry, which will carry this time. */
   beginTrial(timeMs: number, limits: TrialLimits): Trial;
+  /** Begins to estimate the work of commands, on the state as of the last applied entry. */
+  beginEstimate(): WorkEstimate;
   /** Returns whether the group owns the slot of a command, and this replica has it as of the last applied entry. */
   servesSlot(command: BucketCommand): boolean;
   /** Returns whether the command with this session and sequence has been applied. */

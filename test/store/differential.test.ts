@@ -201,6 +201,10 @@ async function compareRun(seed: number, steps: number, commands = DATA_COMMANDS)
     if (Object.hasOwn(SORT_MAKERS, name)) await redis.client.call('ZADD', 'no such key', 'XX', '1.5', 'm');
     machine.nowMs = Date.now();
     const theirs = fromRedis(await callRedis(name, words));
+    // Inside a transaction an estimate meets arguments that nothing has checked.
+    expect(
+      machine.machine.beginEstimate().countCommand(0, definition, words.map(bytes)),
+    ).toBeGreaterThanOrEqual(0);
     const ours = fromOurs(machine.run(name, ...words));
     if (name === 'dump') {
       // The same value has several forms.
@@ -245,6 +249,60 @@ describe('a real redis-server and the state machine', () => {
   ])('answer alike about %s', async (_subject, makers, frequent, others) => {
     const commands = [...Object.keys(makers), ...frequent, ...others].map(command);
     for (let seed = 1; seed <= effort(1); seed++) expect(await compareRun(seed, 800, commands)).toBe(800);
+  });
+
+  test('answer alike when most of a collection is removed', async () => {
+    const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
+    machine.level = 2;
+    const compare = async (name: string, ...words: Word[]): Promise<void> =>
+      expectSame(name, words, fromOurs(machine.run(name, ...words)), fromRedis(await callRedis(name, words)));
+    const members = Array.from({ length: 600 }, (_, number) => `m${number}`);
+    const scored = members.flatMap((member, number) => [number % 200, member]);
+    await redis.client.call('FLUSHALL');
+    for (const [name, ...words] of [
+      ['ltrim', 'l', 0, 0],
+      ['ltrim', 'l', -20, -3],
+      ['ltrim', 'l', 1, 0],
+      ['lpop', 'l', 590],
+      ['rpop', 'l', 590],
+      ['rpop', 'l', 601],
+      ['lmpop', 1, 'l', 'RIGHT', 'COUNT', 400],
+      ['zremrangebyrank', 'z', 0, -2],
+      ['zremrangebyrank', 'z', 5, -6],
+      ['zremrangebyscore', 'z', '(3', 190],
+      ['zremrangebylex', 'z', '-', '+'],
+      ['zpopmin', 'z', 590],
+      ['zpopmax', 'z', 590],
+      ['zpopmax', 'z', 601],
+    ] as const) {
+      await compare('del', 'l', 'z');
+      await compare('rpush', 'l', ...members);
+      await compare('zadd', 'z', ...scored);
+      await compare(name, ...words);
+      await compare('exists', 'l', 'z');
+      await compare('lpush', 'l', 'first');
+      await compare('zadd', 'z', 7, 'm599', 7, 'm300');
+      await compare('lrange', 'l', 0, -1);
+      await compare('zrange', 'z', 0, -1, 'WITHSCORES');
+    }
+  });
+
+  test.each([
+    ['RPUSH', 3000, (number: number) => [`member ${number}`]],
+    ['SADD', 3000, (number: number) => [`member ${number}`]],
+    ['SADD', 500, (number: number) => [number * 2 ** 32]],
+    ['ZADD', 100, (number: number) => [1, `member ${number}`]],
+  ])('agree about the size of a dump after %s of %i', async (name, count, toWords) => {
+    await redis.client.call('FLUSHALL');
+    await redis.client.call(
+      name,
+      'k',
+      ...Array.from({ length: count }, (_, number) => toWords(number)).flat(),
+    );
+    const args = ['k', 0, (await redis.client.call('DUMP', 'k')) as Buffer].map(bytes);
+    const estimate = new TestMachine().machine.beginEstimate().countCommand(0, command('restore'), args);
+    // A small sorted set counts its members and its scores.
+    expect(estimate).toBe(name === 'ZADD' ? 2 * count : count);
   });
 
   test('name the encodings of collections alike', async () => {

@@ -1,6 +1,7 @@
 /** A state machine under test: entries are built as a leader would, and indexes and sequences count by themselves. */
 import { ByteReader } from '../../src/base/bytes.js';
 import { invariant } from '../../src/base/errors.js';
+import { FIRST_LEVEL } from '../../src/base/levels.js';
 import { NodeLevel } from '../../src/base/node-level.js';
 import { PartsWriter } from '../../src/base/parts-writer.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
@@ -52,6 +53,8 @@ export class TestMachine {
   sequence = 0;
   nowMs = START_MS;
   bucketId = 0;
+  /** The level of the entries that `write` builds. */
+  level = FIRST_LEVEL;
 
   constructor(
     options: {
@@ -100,7 +103,7 @@ export class TestMachine {
       definition,
       args,
     );
-    return this.apply(this.builder.take(this.nowMs))[0]!;
+    return this.apply(this.builder.take(this.nowMs, this.level))[0]!;
   }
 
   read(definition: CommandDefinition, args: readonly Buffer[]): Reply {

@@ -52,7 +52,7 @@ import { ExpiryUpkeep } from './expiry-upkeep.js';
 import { GroupRoom } from './group-room.js';
 import { LogBuckets } from './log-buckets.js';
 import { LogTime } from './log-time.js';
-import { announceLongEntry } from './long-entries.js';
+import { LongWork } from './long-entries.js';
 import { OpenCuts } from './open-cuts.js';
 import { type PendingRequest, TranslatedRequest } from './pending.js';
 import { RecordRepair } from './record-repair.js';
@@ -108,6 +108,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   readonly #slotIntake: SlotIntake;
   readonly slotFetcher: SlotFetcher;
   readonly #slotGiver: SlotGiver;
+  readonly #longWork = new LongWork(this);
   readonly #hold = new WriteHold();
   readonly #openCuts: OpenCuts;
   readonly #room: GroupRoom;
@@ -258,6 +259,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   override stateGoes(): void {
     this.#slotGiver.endAll();
     this.#slotWitnesses.stateGoes();
+    this.#longWork.rejectReads();
   }
 
   receiveRecords(from: NodeId, kind: MessageKind, body: Buffer): void {
@@ -283,6 +285,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
 
   override applyCommitted(): void {
     const appliedBefore = this.appliedIndex;
+    if (this.#longWork.hasReads) this.guard(() => this.#longWork.serveReads());
     super.applyCommitted();
     if (this.failed) return;
     // Commands that were collected in the meantime can be proposed now.
@@ -497,6 +500,11 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
       return;
     }
     const request = this.#onLogTime(asked);
+    if (this.#longWork.isShort(request)) this.#serveStale(request);
+    else this.#longWork.deferRead(request, () => this.#serveStale(request));
+  }
+
+  #serveStale(request: PendingRequest): void {
     const reply = this.#read(request, this.machine.logTimeMs);
     if (reply === CLOCK_BEHIND || this.#isMoved(request, reply)) request.refuse('not-leader');
     else request.answer(reply);
@@ -533,8 +541,10 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     );
   }
 
-  protected override mayApply({ payload }: LogEntry): boolean {
-    if (!isSlotEntry(payload)) return announceLongEntry(this, payload);
+  protected override mayApply(entry: LogEntry): boolean {
+    const { payload } = entry;
+    if (this.#longWork.hasReads) return false;
+    if (!isSlotEntry(payload)) return this.#longWork.mayApply(payload, this.#batches.of(entry) !== undefined);
     const adoption = readAdoption(payload);
     if (adoption === undefined) return true;
     this.#slotIntake.prepareAdoption(adoption);
@@ -585,6 +595,11 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   override serveRead(request: PendingRequest): void {
+    if (this.#longWork.isShort(request)) this.#serveCurrent(request);
+    else this.#longWork.deferRead(request, () => this.#serveCurrent(request));
+  }
+
+  #serveCurrent(request: PendingRequest): void {
     if (request.done === true) return;
     const { definition, bucketId, args } = request;
     if (!this.machine.buckets.has(bucketId)) {
@@ -628,6 +643,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.#hold.end();
     this.#openCuts.lost();
     this.#gate?.giveBack();
+    this.#longWork.rejectReads();
     refuseAll();
   }
 
@@ -715,6 +731,11 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   #takeForLog(request: PendingRequest): void {
+    const tooLarge = this.#longWork.checkSize(request);
+    if (tooLarge !== undefined) {
+      request.answer(tooLarge);
+      return;
+    }
     if (this.#upkeep.isNeeded || this.machine.isFull(request.bucketId)) {
       const admission = this.#upkeep.admit(
         request,

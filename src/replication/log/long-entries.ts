@@ -1,19 +1,137 @@
-/** A replica applies an entry without a pause. When that takes long it tells its peers first, so that they do not take it for dead. */
+/**
+ * A replica applies an entry, or serves a read, without a pause. When that takes long it tells its peers first, so that they do not
+ * take it for dead. A command that would take too long is rejected before it enters the log.
+ *
+ * Invariant: no entry is applied while a read waits for its notice, so the read never sees the later writes of its pipeline.
+ */
+import { levelOfMark } from '../../base/levels.js';
+import { LIMITS } from '../../base/limits.js';
+import type { NodeLevel } from '../../base/node-level.js';
+import { ErrorReply } from '../../store/reply.js';
 import { isGuarded } from '../../store/trial/entry-guard.js';
+import type { GroupStateMachine } from '../../store/types.js';
+import { needsEstimate } from '../../store/work-estimate.js';
 import type { BusyNotices } from '../busy-notices.js';
-import type { Pumped } from '../pump.js';
+import type { Pump, Pumped } from '../pump.js';
+import type { PendingRequest } from './pending.js';
 
+const NOTICE_LEVEL = 2;
 /** Effects of this size can be ten thousand records, which take about a tenth of a second. */
 const LONG_EFFECTS_BYTES = 256 * 1024;
+const LONG_ELEMENTS = 10_000;
 /** The notice assumes a slow machine: it is withdrawn as soon as the work is done. */
 const MIN_NOTICE_MS = 5000;
 const SLOWEST_BYTES_PER_MS = 512;
+const SLOWEST_ELEMENTS_PER_MS = 5;
 
-/** Returns whether the entry may be applied now. If not, the replica takes part in a later iteration of the event loop. */
-export function announceLongEntry(
-  replica: Pumped & { readonly host: { readonly busy: Pick<BusyNotices, 'announce'> } },
-  payload: Buffer,
-): boolean {
-  if (payload.length < LONG_EFFECTS_BYTES || !isGuarded(payload)) return true;
-  return replica.host.busy.announce(replica, MIN_NOTICE_MS + payload.length / SLOWEST_BYTES_PER_MS);
+export interface AnnouncingReplica extends Pumped {
+  readonly machine: Pick<GroupStateMachine, 'beginEstimate' | 'hasOutcome'>;
+  readonly isReady: boolean;
+  readonly host: {
+    readonly busy: Pick<BusyNotices, 'announce'>;
+    readonly level: Pick<NodeLevel, 'inUse'>;
+    readonly pump: Pick<Pump, 'markDirty'>;
+  };
+}
+
+interface LongRead {
+  readonly request: PendingRequest;
+  readonly elementCount: number;
+  readonly serve: () => void;
+}
+
+function tooManyElements(elementCount: number): ErrorReply {
+  return ErrorReply.of(
+    'REQUEST_TOO_LARGE',
+    `the request would process about ${elementCount} elements, and the limit is ${LIMITS.maxCommandElements}; use ranges, counts or a scan`,
+  );
+}
+
+export class LongWork {
+  readonly #replica: AnnouncingReplica;
+  /** The limits on requests in flight bound this queue. */
+  #reads: LongRead[] = [];
+
+  constructor(replica: AnnouncingReplica) {
+    this.#replica = replica;
+  }
+
+  #estimate({ bucketId, definition, args }: PendingRequest): number {
+    if (!needsEstimate(definition) && args.length < LONG_ELEMENTS) return 0;
+    const { machine, host } = this.#replica;
+    return host.level.inUse < NOTICE_LEVEL
+      ? 0
+      : machine.beginEstimate().countCommand(bucketId, definition, args);
+  }
+
+  #announce(elementCount: number, effectsBytes = 0): boolean {
+    const workMs = elementCount / SLOWEST_ELEMENTS_PER_MS + effectsBytes / SLOWEST_BYTES_PER_MS;
+    return this.#replica.host.busy.announce(this.#replica, MIN_NOTICE_MS + workMs);
+  }
+
+  /** Returns the error for a request that is too large for the log. */
+  checkSize(request: PendingRequest): ErrorReply | undefined {
+    const elementCount = this.#estimate(request);
+    if (elementCount <= LIMITS.maxCommandElements) return undefined;
+    // The repetition of a write that has happened gets its first reply, even if that write has enlarged its own input.
+    const isRepeated = request.definition.isWrite && this.#replica.machine.hasOutcome(request.stamp);
+    return isRepeated ? undefined : tooManyElements(elementCount);
+  }
+
+  /**
+   * Returns whether the entry may be applied now. If not, the replica takes part in a later iteration of the event loop.
+   * The reads in an entry run only on the replica that `isAnswering`.
+   */
+  mayApply(payload: Buffer, isAnswering: boolean): boolean {
+    if (levelOfMark(payload[0] ?? 0) === undefined) return true;
+    const elementCount = this.#replica.machine.beginEstimate().countEntry(payload, isAnswering);
+    const effectsBytes = payload.length >= LONG_EFFECTS_BYTES && isGuarded(payload) ? payload.length : 0;
+    return (elementCount < LONG_ELEMENTS && effectsBytes === 0) || this.#announce(elementCount, effectsBytes);
+  }
+
+  /** Returns whether a read can be served without a notice. */
+  isShort(request: PendingRequest): boolean {
+    return this.#estimate(request) < LONG_ELEMENTS;
+  }
+
+  /** While reads wait, the replica must not apply entries. */
+  get hasReads(): boolean {
+    return this.#reads.length > 0;
+  }
+
+  /** Rejects a long read, or calls `serve` after its notice. */
+  deferRead(request: PendingRequest, serve: () => void): void {
+    const elementCount = this.#estimate(request);
+    if (elementCount > LIMITS.maxCommandElements) request.answer(tooManyElements(elementCount));
+    else {
+      this.#reads.push({ request, elementCount, serve });
+      this.#replica.host.pump.markDirty(this.#replica);
+    }
+  }
+
+  /** Serves waiting reads once they are announced. All fit into one notice, unless together they exceed the limit of one command. */
+  serveReads(): void {
+    if (!this.#replica.isReady) {
+      this.rejectReads();
+      return;
+    }
+    let [count, elementCount] = [0, 0];
+    for (const read of this.#reads) {
+      if (elementCount + read.elementCount > LIMITS.maxCommandElements) break;
+      elementCount += read.elementCount;
+      count++;
+    }
+    // Rounding up lets the notice also cover most reads that arrive while it is acknowledged.
+    if (!this.#announce(2 ** Math.ceil(Math.log2(elementCount)))) return;
+    for (; count > 0; count--) this.#reads.shift()?.serve();
+    if (this.#reads.length > 0) this.#replica.host.pump.markDirty(this.#replica);
+  }
+
+  /** Gives back the waiting reads, so that they are sent again. */
+  rejectReads(): void {
+    const reads = this.#reads;
+    if (reads.length === 0) return;
+    this.#reads = [];
+    for (const { request } of reads) request.refuse('not-leader');
+  }
 }

@@ -39,6 +39,8 @@ export interface Elements {
    * range or write to it again.
    */
   discardRange(slot: number, from: Buffer, to: Buffer, count: number): void;
+  /** Removes all elements of the collection with this stored metadata. Many are removed later, in slices. */
+  leave(slot: number, stored: Buffer): void;
   /** The ranges of a collection that `discardRange` has not emptied yet, in the order of their beginnings. */
   discardedRanges(slot: number, id: CollectionId): KeyRange[];
   /** Has an element with this expiry expired? Elements are there until they are erased. */
@@ -57,6 +59,10 @@ export interface Elements {
 
 /** What a type may put in front of a member, so that names are in its order. */
 const ORDER_BYTES = 16;
+/** From this level on a command that removes most of a collection rebuilds it from the elements that stay. */
+const REBUILD_LEVEL = 2;
+/** Up to this many elements are always removed one by one, which leaves no garbage. */
+export const FEW_REMOVALS = 256;
 const NO_DETAILS = Buffer.alloc(0);
 const NOTHING = Buffer.alloc(0);
 
@@ -107,7 +113,7 @@ function elementsIn(keyspace: KeySpace): Elements {
 
 export class Collection implements CollectionHead {
   readonly type: CollectionType;
-  readonly id: CollectionId;
+  id: CollectionId;
   /** As clients count the elements. */
   count: number;
   details: Buffer;
@@ -152,6 +158,23 @@ export class Collection implements CollectionHead {
     return (
       this.elements.rankOf(Buffer.concat([prefix, to])) - this.elements.rankOf(Buffer.concat([prefix, from]))
     );
+  }
+
+  /** Returns whether `clear` and adding the elements that stay is cheaper than removing `removedCount` elements one by one. */
+  shouldRebuild(removedCount: number, level: number): boolean {
+    if (level < REBUILD_LEVEL || removedCount <= FEW_REMOVALS || removedCount * 2 <= this.count) return false;
+    // Ranks are unreliable in a collection that has lost elements.
+    return this.count === this.countElements();
+  }
+
+  /**
+   * Removes all elements in constant time by taking a new id, so sections must be opened again. The key keeps its expiry, and
+   * watchers see only the write of `save`.
+   */
+  clear(): void {
+    this.elements.leave(this.slot, storedHead(this));
+    this.id = this.elements.newId(this.slot);
+    this.count = 0;
   }
 
   /** To be called once, after all changes. */

@@ -1,7 +1,8 @@
-/** COPY of a collection: each element is copied, in one entry of the log, so their number has a limit. */
+/** COPY of a collection: each element is copied, in one entry of the log, so at level 1, which cannot announce long work, their number has a low limit. */
 
 import { SPREAD } from '../../base/key-places.js';
 import { rangeOf } from '../../base/key-range.js';
+import { FIRST_LEVEL } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KeySpace } from '../command.js';
 import { ErrorReply } from '../reply.js';
@@ -15,20 +16,26 @@ const TOO_MANY = ErrorReply.of(
 );
 
 /** Returns the stored value for the new key, which is in the same slot and has nothing. */
-export function copyElements(keyspace: KeySpace, head: CollectionHead, newKey: Buffer): Buffer | ErrorReply {
+export function copyElements(
+  keyspace: KeySpace,
+  head: CollectionHead,
+  newKey: Buffer,
+  level: number,
+): Buffer | ErrorReply {
   const elements = keyspace.openElements?.();
   if (elements === undefined) throw NO_COLLECTIONS;
   const slot = (keyspace.places ?? SPREAD).slotOf(newKey);
   const prefix = collectionPrefix(slot, head.id);
+  const limit = level === FIRST_LEVEL ? LIMITS.maxCopiedElements : Number.POSITIVE_INFINITY;
   const names: Buffer[] = [];
-  const note = (key: Buffer): boolean => names.push(key.subarray(prefix.length)) <= LIMITS.maxCopiedElements;
+  const note = (key: Buffer): boolean => names.push(key.subarray(prefix.length)) <= limit;
   let from = prefix;
   for (const discarded of elements.discardedRanges(slot, head.id)) {
     if (from.compare(discarded.from) < 0) elements.walkKeys(slot, from, discarded.from, false, note);
     if (discarded.to !== undefined && from.compare(discarded.to) < 0) from = discarded.to;
   }
   elements.walkKeys(slot, from, rangeOf({ prefix }).to, false, note);
-  if (names.length > LIMITS.maxCopiedElements) return TOO_MANY;
+  if (names.length > limit) return TOO_MANY;
   const copy = { ...head, id: elements.newId(slot) };
   const newPrefix = collectionPrefix(slot, copy.id);
   for (const name of names) {

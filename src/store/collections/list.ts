@@ -7,6 +7,7 @@
  * move by one, up to the next gap.
  */
 import { invariant } from '../../base/errors.js';
+import { FIRST_LEVEL } from '../../base/levels.js';
 import type { KeySpace } from '../command.js';
 import { type Collection, findCollection, openCollection, type Section } from './collection.js';
 
@@ -38,7 +39,7 @@ function positionOf(name: Buffer): number {
 
 export class List {
   readonly #collection: Collection;
-  readonly #elements: Section;
+  #elements: Section;
 
   /** Undefined: there is no such key. */
   static find(keyspace: KeySpace, key: Buffer): List | undefined {
@@ -79,8 +80,21 @@ export class List {
     }
   }
 
+  /** Pushes the values to the right end. */
+  append(values: readonly Buffer[]): void {
+    // A script at level 1 pays for one lookup of the end per value, and all replicas must agree on its cost.
+    if (this.#collection.elements.isMetered) for (const value of values) this.push('right', value);
+    else this.pushAll('right', values);
+  }
+
   /** The outermost elements at one end, that one first. */
-  pop(end: ListEnd, count = 1): Buffer[] {
+  pop(end: ListEnd, count = 1, level = FIRST_LEVEL): Buffer[] {
+    if (this.#collection.shouldRebuild(Math.min(count, this.length), level)) {
+      const all = this.all();
+      const popped = end === 'left' ? all.splice(0, count) : all.splice(-count).reverse();
+      this.#rebuild(all);
+      return popped;
+    }
     const names = this.#elements.names(Math.min(count, this.length), { isReverse: end === 'right' });
     return names.map((name) => {
       const value = this.#valueOf(name);
@@ -122,11 +136,21 @@ export class List {
   }
 
   /** Leaves only the elements from rank `first` to before rank `end`. */
-  trim(first: number, end: number): void {
+  trim(first: number, end: number, level: number): void {
+    if (this.#collection.shouldRebuild(this.length - (end - first), level)) {
+      this.#rebuild(this.range(first, end - first));
+      return;
+    }
     const after = this.length - Math.max(first, end);
     const before = Math.min(first, this.length);
     for (const name of this.#elements.names(after, { isReverse: true })) this.removeAt(name);
     for (const name of this.#elements.names(before)) this.removeAt(name);
+  }
+
+  #rebuild(values: readonly Buffer[]): void {
+    this.#collection.clear();
+    this.#elements = this.#collection.section(ELEMENTS);
+    this.pushAll('right', values);
   }
 
   /** Puts an element beside a present one. */

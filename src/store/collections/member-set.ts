@@ -12,12 +12,13 @@ import {
   type Section,
 } from './collection.js';
 import { memberIn, memberName } from './members.js';
+import { type Dice, pickMembers, pickRanks } from './picks.js';
 
 const MEMBERS = 1;
 
 export class MemberSet {
   readonly #collection: Collection;
-  readonly members: Section;
+  members: Section;
 
   /** Undefined: there is no such key. */
   static find(keyspace: KeySpace, key: Buffer): MemberSet | undefined {
@@ -65,6 +66,22 @@ export class MemberSet {
     if (!this.members.remove(memberName(member))) return false;
     this.#collection.count--;
     return true;
+  }
+
+  /** Removes up to `count` random members, and returns them. */
+  pop(count: number, dice: Dice, level: number): Buffer[] {
+    if (!this.#collection.shouldRebuild(Math.min(count, this.size), level)) {
+      const picked = pickMembers(this.members, this.size, count, dice);
+      for (const member of picked) this.remove(member);
+      return picked;
+    }
+    const names = this.members.names();
+    const keptRanks = new Set(pickRanks(this.size, Math.max(0, this.size - count), dice));
+    this.#collection.clear();
+    this.members = this.#collection.section(MEMBERS);
+    for (const rank of keptRanks) this.members.put(names[rank]!);
+    this.#collection.count = keptRanks.size;
+    return names.filter((_, rank) => !keptRanks.has(rank)).map(memberIn);
   }
 
   all(): Buffer[] {

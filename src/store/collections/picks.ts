@@ -45,7 +45,7 @@ export function pickMembers(section: Section, size: number, count: number, dice:
   return members;
 }
 
-function pickRanks(size: number, count: number, dice: Dice): Iterable<number> {
+export function pickRanks(size: number, count: number, dice: Dice): Iterable<number> {
   if (count < 0) return Array.from({ length: -count }, () => dice.below(size));
   // Floyd's algorithm: each set of ranks is as likely as any other.
   const ranks = new Set<number>();

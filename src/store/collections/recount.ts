@@ -4,6 +4,7 @@
  */
 import type { KeySpace } from '../command.js';
 import { Collection } from './collection.js';
+import type { CollectionSizes } from './collection-sizes.js';
 import { SortedSet } from './sorted-set.js';
 import { type CollectionType, headIn } from './stored-value.js';
 import { Stream } from './stream.js';
@@ -46,6 +47,13 @@ function repairPairs(keyspace: KeySpace, key: Buffer, type: CollectionType): boo
   if (type === 'zset') return SortedSet.find(keyspace, key)?.rebuildOrder() === true;
   const groups = type === 'stream' ? (Stream.find(keyspace, key)?.groups() ?? []) : [];
   return groups.filter((group) => group.repair()).length > 0;
+}
+
+/** Estimates the number of records that `recount` compares one by one. */
+export function estimateRecount({ keyspace }: CollectionSizes, key: Buffer): number {
+  const collection = findAnyCollection(keyspace, key);
+  if (collection?.type !== 'stream') return collection?.type === 'zset' ? collection.count : 0;
+  return Stream.find(keyspace, key)?.pendingCount ?? 0;
 }
 
 /** Returns whether anything was corrected. A collection without elements is removed, unless it is a stream. */

@@ -65,8 +65,8 @@ export function toOrderName(member: Buffer, score: number): Buffer {
 export class SortedSet {
   readonly #collection: Collection;
   /** Of all members, by their hashes. */
-  readonly scores: Section;
-  readonly #order: Section;
+  scores: Section;
+  #order: Section;
 
   /** Undefined: there is no such key. */
   static find(keyspace: KeySpace, key: Buffer): SortedSet | undefined {
@@ -124,6 +124,22 @@ export class SortedSet {
     this.#order.remove(toOrderName(member, score));
     this.#collection.count--;
     return true;
+  }
+
+  /** Removes the members of a span, and returns their number. `members` are these members, if the caller has read them. */
+  removeSpan(span: Span, level: number, members?: readonly ScoredMember[]): number {
+    const { first, end } = span;
+    if (!this.#collection.shouldRebuild(end - first, level) || !this.isOrderComplete) {
+      const removed = members ?? this.members(span);
+      for (const { member } of removed) this.remove(member);
+      return removed.length;
+    }
+    const kept = this.members({ first: 0, end: first }).concat(this.members({ first: end, end: this.size }));
+    this.#collection.clear();
+    this.scores = this.#collection.section(SCORES);
+    this.#order = this.#collection.section(ORDER);
+    for (const { member, score } of kept) this.replace(member, undefined, score);
+    return end - first;
   }
 
   /** Undefined: there is no such member. */

@@ -250,6 +250,11 @@ export class Stream {
     return this.#collection.section(GROUPS);
   }
 
+  /** The number of pending entries in all groups. */
+  get pendingCount(): number {
+    return this.groups().reduce((sum, group) => sum + group.pendingCount(), 0);
+  }
+
   get groupCount(): number {
     return this.#groups.size;
   }

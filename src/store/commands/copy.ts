@@ -2,8 +2,9 @@
  * COPY source destination [DB index] [REPLACE]
  *
  * Departure: keys cannot be copied to another bucket, so the only valid index is that of the bucket itself. The elements of a collection are
- * copied, up to a limit.
+ * copied one by one.
  */
+import { levelOf } from '../../base/levels.js';
 import { type Integer, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import { copyElements } from '../collections/copying.js';
 import { headIn, piecesIn } from '../collections/stored-value.js';
@@ -54,6 +55,7 @@ export const copy: CommandDefinition = {
     const options = parse(args);
     return options instanceof ErrorReply ? options : undefined;
   },
+  estimateElements: (sizes, args) => sizes.store(args[1], sizes.count(args[0]!)),
   execute(context, args) {
     const { keyspace } = context;
     const options = parse(args);
@@ -67,7 +69,7 @@ export const copy: CommandDefinition = {
     const head = headIn(record.value);
     const pieces = piecesIn(record.value);
     let copied: Buffer | ErrorReply = record.value;
-    if (head !== undefined) copied = copyElements(keyspace, head, args[1]!);
+    if (head !== undefined) copied = copyElements(keyspace, head, args[1]!, levelOf(context));
     else if (pieces !== undefined)
       copied = PiecedString.cut(
         keyspace,

@@ -16,5 +16,6 @@ export const dump: CommandDefinition = {
   complexity: 'O(N) for N bytes or elements',
   isWrite: false,
   inEventualBuckets: 'read',
+  estimateElements: (sizes, args) => sizes.count(args[0]!),
   execute: ({ keyspace }, args) => dumpOf(keyspace, args[0]!) ?? null,
 };

@@ -1,5 +1,5 @@
 /** QUOIN.RECOUNT key -> 1 if the collection was corrected, else 0 (`collections/recount.ts`). The scrubber sends it too. */
-import { recount } from '../collections/recount.js';
+import { estimateRecount, recount } from '../collections/recount.js';
 import type { CommandDefinition } from '../command.js';
 import { ONE_KEY, WRITES_COLLECTION } from '../shapes.js';
 
@@ -17,5 +17,6 @@ export const quoinRecount: CommandDefinition = {
   summary: 'Makes the count of a collection agree with its elements.',
   syntax: 'key',
   complexity: 'O(log N); O(N) for the N members of a sorted set, or pending entries of a stream',
+  estimateElements: (sizes, args) => estimateRecount(sizes, args[0]!),
   execute: ({ keyspace }, args) => (recount(keyspace, args[0]!) ? 1 : 0),
 };

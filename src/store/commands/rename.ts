@@ -18,6 +18,11 @@ export const rename: CommandDefinition = {
   isWrite: true,
   keyAccess: ['both', 'write'],
   inEventualBuckets: 'read-modify-write',
+  estimateElements(sizes, args) {
+    // Renaming takes constant time, but later commands find the collection under its new key.
+    sizes.store(args[1], sizes.count(args[0]!));
+    return 0;
+  },
   execute(context, args) {
     const { keyspace } = context;
     if (keyspace.find(args[0]!) === undefined) return NO_SUCH_KEY;

@@ -17,6 +17,11 @@ export const renamenx: CommandDefinition = {
   isWrite: true,
   keyAccess: ['both', 'write'],
   inEventualBuckets: 'read-modify-write',
+  estimateElements(sizes, args) {
+    // Renaming takes constant time, but later commands find the collection under its new key.
+    sizes.store(args[1], sizes.count(args[0]!));
+    return 0;
+  },
   execute(context, args) {
     const { keyspace } = context;
     const record = keyspace.find(args[0]!);

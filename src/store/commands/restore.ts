@@ -1,7 +1,7 @@
 /** RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]; the last two change nothing. */
 import { isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import type { CommandDefinition } from '../command.js';
-import { checkDump, readDump, restoreValue } from '../dump/dump.js';
+import { checkDump, estimateDump, readDump, restoreValue } from '../dump/dump.js';
 import { expiryFrom, expiryOnOtherClock, PX, PXAT } from '../expiry.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -63,6 +63,7 @@ export const restore: CommandDefinition = {
         : expiryOnOtherClock(args[1]!, PXAT, aheadMs);
     return at && { definition: restore, args: [args[0]!, at, ...args.slice(2)] };
   },
+  estimateElements: (sizes, args) => sizes.store(args[0], estimateDump(args[2]!)),
   execute({ keyspace, nowMs }, args) {
     const [key, ttl, dump] = args as readonly [Buffer, Buffer, Buffer];
     const options = parse(args);

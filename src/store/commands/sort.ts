@@ -5,8 +5,10 @@
  *
  * Departures: ALPHA compares bytes, as Redis does in the C locale. Elements with equal weights under ALPHA keep their order.
  */
+
 import { LIMITS } from '../../base/limits.js';
 import { clampToSafe, EMPTY, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
+import type { CollectionSizes } from '../collections/collection-sizes.js';
 import { Hash } from '../collections/hash.js';
 import { List } from '../collections/list.js';
 import { MemberSet } from '../collections/member-set.js';
@@ -214,9 +216,21 @@ function run(keyspace: KeySpace, args: readonly Buffer[], sorting: Sorting): Rep
   if (storeAt === undefined) return values;
   keyspace.remove(args[storeAt]!);
   const list = List.open(keyspace, args[storeAt]!);
-  for (const value of values) list.push('right', value ?? EMPTY);
+  list.append(values.map((value) => value ?? EMPTY));
   list.save();
   return values.length;
+}
+
+function estimateSort(sizes: CollectionSizes, args: readonly Buffer[], sorting: Sorting): number {
+  const { isSorted, offset, count, gets, storeAt } = sorting;
+  const size = sizes.count(args[0]!);
+  const chosen = Math.max(0, Math.min(size - offset, count < 0 ? size : count));
+  const results = sizes.store(
+    storeAt === undefined ? undefined : args[storeAt],
+    chosen * Math.max(1, gets.length),
+  );
+  const readsAll = isSorted || typeOfKey(sizes.keyspace, args[0]!) === 'set';
+  return Math.max(readsAll ? size : 0, results);
 }
 
 function keysOf(args: readonly Buffer[]): KeyShape {
@@ -242,6 +256,10 @@ function sortingCommand(mayStore: boolean) {
       if (sorting instanceof ErrorReply || (sorting.by === undefined && sorting.gets.length === 0))
         return undefined;
       return `${sorting.by === undefined ? 'GET' : 'BY'} option of SORT denied due to insufficient ACL permissions.`;
+    },
+    estimateElements(sizes, args) {
+      const sorting = parse(args, mayStore);
+      return sorting instanceof ErrorReply ? 0 : estimateSort(sizes, args, sorting);
     },
     execute({ keyspace }, args) {
       const sorting = parse(args, mayStore);

@@ -113,6 +113,7 @@ function ofSeveral(pop: CommandDefinition, details: Details): CommandDefinition 
         .map((key) => new PopDemand(pop, key, [timeout, ONE, key, ...options], count));
       return waitingFor(timeout, demands);
     },
+    estimateElements: (sizes, args) => pop.estimateElements?.(sizes, args.slice(1)) ?? 0,
     execute: (context, args) => validate(args) ?? pop.execute(context, args.slice(1)),
   };
 }

@@ -12,7 +12,10 @@ const LENGTH_OF_64_BITS = 0x81;
 const COMPRESSED = 3;
 /** The shortest match that LZF refers to. */
 const LEAST_MATCH = 2;
+const LONGEST_MATCH = LEAST_MATCH + 7 + 255;
 export const LISTPACK_HEADER_BYTES = 6;
+const UNKNOWN_COUNT = 0xffff;
+const INTSET_HEADER_BYTES = 8;
 
 /** Bytes of a little-endian integer with a sign. */
 function signedAt(bytes: Buffer, at: number, size: number): Buffer {
@@ -67,6 +70,38 @@ export class DumpReader {
     return decompressed(this.#reader.raw(compressedBytes), sizeBytes);
   }
 
+  /** Skips a string, and returns its size and its first bytes. The rest is not decompressed. */
+  skipString(): { readonly sizeBytes: number; readonly start: Buffer } {
+    const length = this.#lengthOrForm(this.#reader.u8());
+    const form = -1 - length;
+    if (form < COMPRESSED) {
+      const start = this.#reader.raw(length >= 0 ? length : 2 ** form);
+      return { sizeBytes: start.length, start };
+    }
+    const [compressedBytes, sizeBytes] = [this.length(), this.length()];
+    return {
+      sizeBytes,
+      start: decompressed(this.#reader.raw(compressedBytes), sizeBytes, INTSET_HEADER_BYTES),
+    };
+  }
+
+  /** Returns the number of its strings, or an upper bound where the header cannot hold that number. */
+  skipListpack(): number {
+    const { sizeBytes, start } = this.skipString();
+    const count = new ByteReader(start).raw(LISTPACK_HEADER_BYTES).readUInt16LE(4);
+    return count === UNKNOWN_COUNT ? Math.floor(sizeBytes / 2) : count;
+  }
+
+  /** Returns the number of its integers. */
+  skipIntset(): number {
+    const { sizeBytes, start } = this.skipString();
+    return Math.min(sizeBytes, new ByteReader(start).raw(INTSET_HEADER_BYTES).readUInt32LE(4));
+  }
+
+  get remainingBytes(): number {
+    return this.#reader.remainingBytes;
+  }
+
   double(): number {
     return this.#reader.raw(8).readDoubleLE();
   }
@@ -82,13 +117,14 @@ export class DumpReader {
   }
 }
 
-/** LZF, the compression of Redis. */
-function decompressed(bytes: Buffer, sizeBytes: number): Buffer {
+/** LZF, the compression of Redis. With `wantedBytes` only that much of the result is valid. */
+function decompressed(bytes: Buffer, sizeBytes: number, wantedBytes = Number.POSITIVE_INFINITY): Buffer {
   if (sizeBytes > LIMITS.maxValueBytes) throw new DecodeError('a string of a dump is too long');
-  const text = Buffer.alloc(sizeBytes);
+  const text = Buffer.alloc(Math.min(sizeBytes, wantedBytes + LONGEST_MATCH));
   const reader = new ByteReader(bytes);
   let at = 0;
   while (reader.remainingBytes > 0) {
+    if (at >= wantedBytes) return text;
     const control = reader.u8();
     if (control < 32) {
       at += reader.raw(control + 1).copy(text, at);

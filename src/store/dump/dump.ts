@@ -6,6 +6,7 @@
  * What is written here are the plain forms, which every Redis since 3.2 reads; streams need Redis 7.0.
  */
 import { ByteWriter, DecodeError } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
 import { Hash } from '../collections/hash.js';
 import { List } from '../collections/list.js';
 import { MemberSet } from '../collections/member-set.js';
@@ -47,6 +48,10 @@ const FORM = {
 
 /** In a compact list: the next element is a string of its own, and not several in a listpack. */
 const ALONE = 1;
+
+const BYTES_PER_ELEMENT = 64;
+/** An entry of a stream has flags, the two parts of its id, a value and a length. */
+const MIN_STRINGS_PER_ENTRY = 5;
 
 const WRONG_FOOTER = ErrorReply.of('WRONG_ARGUMENTS', 'DUMP payload version or checksum are wrong');
 const BAD_FORMAT = ErrorReply.of('WRONG_ARGUMENTS', 'Bad data format');
@@ -120,6 +125,57 @@ export function readDump(dump: Buffer): Restored | ErrorReply {
   }
 }
 
+/** Estimates the number of elements in a dump from its headers. Throws `DecodeError`. */
+export function estimateDump(dump: Buffer): number {
+  const form = dump[0];
+  if (form === undefined || form === FORM.string) return 0;
+  // The size stands in for what no header counts, such as the pending entries of a stream.
+  return Math.max(
+    countInHeaders(new DumpReader(dump.subarray(1)), form),
+    Math.floor(dump.length / BYTES_PER_ELEMENT),
+  );
+}
+
+function countInHeaders(reader: DumpReader, form: number): number {
+  switch (form) {
+    case FORM.list:
+    case FORM.set:
+    case FORM.hash:
+    case FORM.sortedSet:
+      // Each element takes at least one byte, so a greater count is reported as a malformed dump.
+      return Math.min(reader.length(), reader.remainingBytes);
+    case FORM.integers:
+      return reader.skipIntset();
+    case FORM.compactSet:
+    case FORM.compactHash:
+    case FORM.compactSortedSet:
+      return reader.skipListpack();
+    case FORM.compactList:
+      return countInNodes(reader, () => {
+        if (reader.length() !== ALONE) return reader.skipListpack();
+        reader.skipString();
+        return 1;
+      });
+    case FORM.stream1:
+    case FORM.stream2:
+    case FORM.stream3:
+      return countInNodes(reader, () => {
+        reader.skipString();
+        return Math.ceil(reader.skipListpack() / MIN_STRINGS_PER_ENTRY);
+      });
+    default:
+      return 0;
+  }
+}
+
+/** It stops at the limit of a command, because the exact count no longer matters there. */
+function countInNodes(reader: DumpReader, skipNode: () => number): number {
+  let count = 0;
+  for (let left = reader.length(); left > 0 && count <= LIMITS.maxCommandElements; left--)
+    count += Math.max(1, skipNode());
+  return count;
+}
+
 function readValue(reader: DumpReader, form: number): Restored {
   switch (form) {
     case FORM.string:
@@ -190,7 +246,7 @@ export function restoreValue(keyspace: KeySpace, key: Buffer, restored: Restored
   else if (restored.type === 'stream') restoreStream(Stream.open(keyspace, key), restored.stream);
   else if (restored.type === 'list') {
     const list = List.open(keyspace, key);
-    for (const element of restored.elements) list.push('right', element);
+    list.append(restored.elements);
     list.save();
   } else {
     const { pairs } = restored;

@@ -39,7 +39,7 @@ interface JoinedCommand {
 }
 
 /** Returns undefined when pieces are missing. Throws `DecodeError`. */
-function join(keyspace: BucketKeySpace, words: readonly Buffer[]): JoinedCommand | undefined {
+export function joinCommand(keyspace: BucketKeySpace, words: readonly Buffer[]): JoinedCommand | undefined {
   const call = decodePiecedCall(words[1]!);
   const definition = commandById(call.commandId);
   if (definition?.scope !== 'keys') throw new DecodeError(`command ${call.commandId} cannot have pieces`);
@@ -66,7 +66,7 @@ export function runWithPieces(
 ): Reply {
   let joined: JoinedCommand | undefined;
   try {
-    joined = join(keyspace, words);
+    joined = joinCommand(keyspace, words);
   } catch (error) {
     if (error instanceof DecodeError) return MALFORMED;
     throw error;

@@ -3,7 +3,7 @@
  * large as the area. Grid and order are those of Redis, so that unsorted results and `COUNT ... ANY` are the same.
  */
 
-import type { ScoredMember, SortedSet } from '../../collections/sorted-set.js';
+import type { ScoredMember, SortedSet, Span } from '../../collections/sorted-set.js';
 import { cos } from './angles.js';
 import {
   type Cell,
@@ -104,16 +104,21 @@ function distanceWithin(centre: Place, extent: Extent, place: Place): number | u
   return isOutside ? undefined : metersBetween(centre, place);
 }
 
-/** The first `limit` members that the search meets. */
-export function membersWithin(set: SortedSet, centre: Place, extent: Extent, limit: number): FoundMember[] {
-  const found: FoundMember[] = [];
+/** Yields the ranks of the members in each cell that a search reads. */
+export function* findSpans(set: SortedSet, centre: Place, extent: Extent): Generator<Span> {
   const cells = cellsFor(centre, extent);
   // On the coarsest grid a cell is a neighbour on both sides.
-  for (const score of new Set(cells.map(scoreOfCell))) {
-    const { first, end } = set.spanOfScores({
+  for (const score of new Set(cells.map(scoreOfCell)))
+    yield set.spanOfScores({
       min: { score, isExclusive: false },
       max: { score: score + scoresInCell(cells[0]!.bits), isExclusive: true },
     });
+}
+
+/** The first `limit` members that the search meets. */
+export function membersWithin(set: SortedSet, centre: Place, extent: Extent, limit: number): FoundMember[] {
+  const found: FoundMember[] = [];
+  for (const { first, end } of findSpans(set, centre, extent)) {
     for (let rank = first; rank < end && found.length < limit; rank += PAGE) {
       for (const member of set.members({ first: rank, end }, false, PAGE)) {
         const place = placeOfScore(member.score);

@@ -1,15 +1,23 @@
 /** GEOSEARCH, GEOSEARCHSTORE, and their older forms GEORADIUS and GEORADIUSBYMEMBER. */
+import type { CollectionSizes } from '../../collections/collection-sizes.js';
 import { SortedSet } from '../../collections/sorted-set.js';
 import type { CommandDefinition, KeySpace } from '../../command.js';
 import type { KeyShape } from '../../command-keys.js';
 import { ErrorReply, type Reply } from '../../reply.js';
 import { ONE_KEY, READS_COLLECTION, TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
-import { type FoundMember, membersWithin } from './area.js';
-import { placeOfScore } from './geohash.js';
+import { type FoundMember, findSpans, membersWithin } from './area.js';
+import { type Place, placeOfScore } from './geohash.js';
 import { parseSearch, type SearchForm, type SearchRequest } from './search-request.js';
 import { distanceReply, placeReply } from './words.js';
 
 const NO_MEMBER = ErrorReply.of('WRONG_ARGUMENTS', 'could not decode requested zset member');
+
+/** Returns undefined if the centre is a member that the set does not have. */
+function findCentre(set: SortedSet, centre: Place | Buffer): Place | undefined {
+  if (!Buffer.isBuffer(centre)) return centre;
+  const score = set.scoreOf(centre);
+  return score === undefined ? undefined : placeOfScore(score);
+}
 
 function find(
   keyspace: KeySpace,
@@ -17,12 +25,8 @@ function find(
 ): FoundMember[] | ErrorReply {
   const set = SortedSet.find(keyspace, key);
   if (set === undefined) return [];
-  let place = centre;
-  if (Buffer.isBuffer(place)) {
-    const score = set.scoreOf(place);
-    if (score === undefined) return NO_MEMBER;
-    place = placeOfScore(score);
-  }
+  const place = findCentre(set, centre);
+  if (place === undefined) return NO_MEMBER;
   const found = membersWithin(set, place, extent, flags.has('ANY') ? count : Number.POSITIVE_INFINITY);
   if (direction !== 0) found.sort((one, other) => direction * (one.distanceMeters - other.distanceMeters));
   return found.slice(0, count);
@@ -50,6 +54,21 @@ function search(keyspace: KeySpace, form: SearchForm, args: readonly Buffer[]): 
     ? found.map(({ member, distanceMeters }) => ({ member, score: distanceMeters / unitMeters }))
     : found;
   return SortedSet.store(keyspace, args[storeAt]!, stored);
+}
+
+/** A search reads all members of the cells around its area. */
+function estimateSearch(sizes: CollectionSizes, form: SearchForm, args: readonly Buffer[]): number {
+  const request = parseSearch(form, args);
+  if (request instanceof ErrorReply) return 0;
+  const { key, centre, extent, count, storeAt } = request;
+  const readCount = sizes.countPart(key, Number.POSITIVE_INFINITY, () => {
+    const set = SortedSet.find(sizes.keyspace, key);
+    const place = set && findCentre(set, centre);
+    if (set === undefined || place === undefined) return 0;
+    return [...findSpans(set, place, extent)].reduce((sum, { first, end }) => sum + end - first, 0);
+  });
+  if (storeAt !== undefined) sizes.store(args[storeAt], Math.min(count, readCount));
+  return readCount;
 }
 
 function keysOf(form: SearchForm, args: readonly Buffer[]): KeyShape {
@@ -113,6 +132,7 @@ function searching(
       const request = parseSearch(form, args);
       return request instanceof ErrorReply ? request : undefined;
     },
+    estimateElements: (sizes, args) => estimateSearch(sizes, form, args),
     execute: ({ keyspace }, args) => search(keyspace, form, args),
   };
 }

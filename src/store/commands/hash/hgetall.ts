@@ -16,6 +16,7 @@ export const hgetall: CommandDefinition = {
   summary: 'Returns all fields of a hash with their values.',
   syntax: 'key',
   complexity: 'O(N) for N fields',
+  estimateElements: (sizes, args) => sizes.count(args[0]!),
   execute: ({ keyspace }, args) =>
     new MapReply(
       Array.from(Hash.find(keyspace, args[0]!)?.entries() ?? [], ([field, { value }]) => [field, value]),

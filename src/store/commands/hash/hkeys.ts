@@ -15,5 +15,6 @@ export const hkeys: CommandDefinition = {
   summary: 'Returns all fields of a hash.',
   syntax: 'key',
   complexity: 'O(N) for N fields',
+  estimateElements: (sizes, args) => sizes.count(args[0]!),
   execute: ({ keyspace }, args) => Hash.find(keyspace, args[0]!)?.names() ?? [],
 };

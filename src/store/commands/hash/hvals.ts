@@ -15,6 +15,7 @@ export const hvals: CommandDefinition = {
   summary: 'Returns all values of a hash.',
   syntax: 'key',
   complexity: 'O(N) for N fields',
+  estimateElements: (sizes, args) => sizes.count(args[0]!),
   execute: ({ keyspace }, args) =>
     Array.from(Hash.find(keyspace, args[0]!)?.entries() ?? [], ([, { value }]) => value),
 };

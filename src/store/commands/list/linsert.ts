@@ -1,9 +1,11 @@
 /** LINSERT key BEFORE|AFTER pivot element */
+
 import { isWord, SYNTAX_ERROR } from '../../arguments.js';
 import { List, type PlacedElement } from '../../collections/list.js';
 import type { CommandDefinition } from '../../command.js';
 import type { ErrorReply } from '../../reply.js';
 import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { estimateSearch } from './search-size.js';
 
 function check(args: readonly Buffer[]): ErrorReply | undefined {
   return isWord(args[1]!, 'BEFORE') || isWord(args[1]!, 'AFTER') ? undefined : SYNTAX_ERROR;
@@ -22,6 +24,8 @@ export const linsert: CommandDefinition = {
   syntax: 'key (BEFORE|AFTER) pivot element',
   complexity: 'O(N) for N elements before the other one',
   validate: check,
+  estimateElements: (sizes, args) =>
+    estimateSearch(sizes, args[0]!, { value: args[2]!, matchCount: 1, isReverse: false }),
   execute({ keyspace }, args) {
     const error = check(args);
     if (error !== undefined) return error;

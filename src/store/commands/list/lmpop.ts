@@ -48,13 +48,18 @@ export const lmpop: CommandDefinition = {
     const wanted = parse(args);
     return wanted instanceof ErrorReply ? wanted : undefined;
   },
-  execute({ keyspace }, args) {
+  estimateElements(sizes, args) {
+    const wanted = parse(args);
+    if (wanted instanceof ErrorReply) return 0;
+    return wanted.keys.reduce((most, key) => Math.max(most, sizes.count(key, wanted.count)), 0);
+  },
+  execute({ keyspace, level }, args) {
     const wanted = parse(args);
     if (wanted instanceof ErrorReply) return wanted;
     for (const key of wanted.keys) {
       const list = List.find(keyspace, key);
       if (list === undefined) continue;
-      const popped = list.pop(wanted.end, wanted.count);
+      const popped = list.pop(wanted.end, wanted.count, level);
       list.save();
       return [key, popped];
     }

@@ -1,4 +1,5 @@
 /** LPOS key element [RANK rank] [COUNT count] [MAXLEN length] */
+
 import {
   clampToSafe,
   INT64_MAX,
@@ -12,6 +13,7 @@ import { List } from '../../collections/list.js';
 import type { CommandDefinition } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
 import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { estimateSearch } from './search-size.js';
 
 const NO_RANK = ErrorReply.of(
   'WRONG_ARGUMENTS',
@@ -70,6 +72,13 @@ export const lpos: CommandDefinition = {
   validate(args) {
     const search = parse(args);
     return search instanceof ErrorReply ? search : undefined;
+  },
+  estimateElements(sizes, args) {
+    const search = parse(args);
+    if (search instanceof ErrorReply) return 0;
+    const { rank, count = 1, maxCompared } = search;
+    const matchCount = Math.abs(rank) - 1 + count;
+    return estimateSearch(sizes, args[0]!, { value: args[1]!, matchCount, isReverse: rank < 0, maxCompared });
   },
   execute({ keyspace }, args) {
     const search = parse(args);

@@ -1,4 +1,5 @@
 /** LRANGE key start stop, LTRIM key start stop */
+import { FIRST_LEVEL } from '../../../base/levels.js';
 import { clampToSafe, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
 import { List } from '../../collections/list.js';
 import type { CommandDefinition } from '../../command.js';
@@ -30,6 +31,7 @@ export const lrange: CommandDefinition = {
   syntax: 'key start stop',
   complexity: 'O(log N+M) for N elements, M of which are returned',
   validate: check,
+  estimateElements: (sizes, args) => sizes.countRanks(args[0]!, args[1]!, args[2]!),
   execute({ keyspace }, args) {
     const error = check(args);
     if (error !== undefined) return error;
@@ -51,15 +53,17 @@ export const ltrim: CommandDefinition = {
   since: '1.0.0',
   summary: 'Removes all elements but those from one index to another.',
   syntax: 'key start stop',
-  complexity: 'O(N) for N removed elements',
+  complexity: 'O(N) for N elements that are removed or that stay, whichever are fewer',
   validate: check,
-  execute({ keyspace }, args) {
+  estimateElements: (sizes, args) =>
+    sizes.countTrim(args[0]!, sizes.countRanks(args[0]!, args[1]!, args[2]!)),
+  execute({ keyspace, level = FIRST_LEVEL }, args) {
     const error = check(args);
     if (error !== undefined) return error;
     const list = List.find(keyspace, args[0]!);
     if (list === undefined) return OK;
     const { first, end } = ranksIn(list, args);
-    list.trim(first, end);
+    list.trim(first, end, level);
     list.save();
     return OK;
   },

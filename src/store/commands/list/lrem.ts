@@ -1,9 +1,11 @@
 /** LREM key count element */
+
 import { clampToSafe, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
 import { List } from '../../collections/list.js';
 import type { CommandDefinition } from '../../command.js';
 import type { ErrorReply } from '../../reply.js';
 import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { estimateSearch } from './search-size.js';
 
 function check(args: readonly Buffer[]): ErrorReply | undefined {
   return parseInteger(args[1]!) === undefined ? NOT_AN_INTEGER : undefined;
@@ -22,6 +24,11 @@ export const lrem: CommandDefinition = {
   syntax: 'key count element',
   complexity: 'O(N) for N elements',
   validate: check,
+  estimateElements(sizes, args) {
+    const count = clampToSafe(parseInteger(args[1]!) ?? 1);
+    const matchCount = count === 0 ? Number.POSITIVE_INFINITY : Math.abs(count);
+    return estimateSearch(sizes, args[0]!, { value: args[2]!, matchCount, isReverse: count < 0 });
+  },
   execute({ keyspace }, args) {
     const error = check(args);
     if (error !== undefined) return error;

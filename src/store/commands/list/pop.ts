@@ -27,13 +27,14 @@ function popping(end: ListEnd, details: Details): CommandDefinition {
     syntax: 'key [count]',
     complexity: 'O(N) for N elements',
     validate: check,
-    execute({ keyspace }, args) {
+    estimateElements: (sizes, args) => sizes.countRequested(args[0]!, args[1]),
+    execute({ keyspace, level }, args) {
       const error = check(args);
       if (error !== undefined) return error;
       const list = List.find(keyspace, args[0]!);
       const count = args[1] === undefined ? undefined : clampToSafe(parseInteger(args[1])!);
       if (list === undefined) return count === undefined ? null : NULL_ARRAY;
-      const popped = list.pop(end, count);
+      const popped = list.pop(end, count, level);
       if (popped.length > 0) list.save();
       // A list that has lost its elements gives none.
       return count === undefined ? (popped[0] ?? null) : popped;

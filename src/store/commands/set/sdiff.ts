@@ -16,5 +16,6 @@ export const sdiff: CommandDefinition = {
   summary: 'Returns the members of the first set that no other set has.',
   syntax: 'key...',
   complexity: 'O(N) for N members in all sets',
+  estimateElements: (sizes, args) => sizes.countCombined('difference', args),
   execute: ({ keyspace }, args) => new SetReply([...differenceOf(keyspace, args)]),
 };

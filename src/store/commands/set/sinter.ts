@@ -16,5 +16,6 @@ export const sinter: CommandDefinition = {
   summary: 'Returns the members that several sets have in common.',
   syntax: 'key...',
   complexity: 'O(N*M) for N members of the smallest of M sets',
+  estimateElements: (sizes, args) => sizes.countCombined('intersection', args),
   execute: ({ keyspace }, args) => new SetReply([...intersectionOf(keyspace, args)]),
 };

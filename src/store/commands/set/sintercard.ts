@@ -46,6 +46,10 @@ export const sintercard: CommandDefinition = {
     const question = parse(args);
     return question instanceof ErrorReply ? question : undefined;
   },
+  estimateElements(sizes, args) {
+    const question = parse(args);
+    return question instanceof ErrorReply ? 0 : sizes.countCombined('intersection', question.keys);
+  },
   execute({ keyspace }, args) {
     const question = parse(args);
     if (question instanceof ErrorReply) return question;

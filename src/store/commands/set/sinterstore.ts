@@ -17,6 +17,7 @@ export const sinterstore: CommandDefinition = {
   syntax: 'destination key...',
   complexity: 'O(N*M) for N members of the smallest of M sets',
   keyAccess: ['write', 'read'],
+  estimateElements: (sizes, args) => sizes.countCombined('intersection', args.slice(1), args[0]),
   execute({ keyspace }, args) {
     const members = [...intersectionOf(keyspace, args.slice(1))];
     return MemberSet.store(keyspace, args[0]!, members);

@@ -16,5 +16,6 @@ export const smembers: CommandDefinition = {
   summary: 'Returns all members of a set.',
   syntax: 'key',
   complexity: 'O(N) for N members',
+  estimateElements: (sizes, args) => sizes.count(args[0]!),
   execute: ({ keyspace }, args) => new SetReply(MemberSet.find(keyspace, args[0]!)?.all() ?? []),
 };

@@ -1,7 +1,8 @@
 /** SPOP key [count] */
+import { FIRST_LEVEL } from '../../../base/levels.js';
 import { parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { MemberSet } from '../../collections/member-set.js';
-import { Dice, pickMembers } from '../../collections/picks.js';
+import { Dice } from '../../collections/picks.js';
 import type { CommandDefinition } from '../../command.js';
 import { ErrorReply, SetReply } from '../../reply.js';
 import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
@@ -29,13 +30,13 @@ export const spop: CommandDefinition = {
   syntax: 'key [count]',
   complexity: 'O(N) for N members',
   validate: check,
-  execute({ keyspace, seed = 0 }, args) {
+  estimateElements: (sizes, args) => sizes.countRequested(args[0]!, args[1]),
+  execute({ keyspace, seed = 0, level = FIRST_LEVEL }, args) {
     const error = check(args);
     if (error !== undefined) return error;
     const count = args[1] === undefined ? undefined : Number(parseInteger(args[1]));
     const set = MemberSet.find(keyspace, args[0]!);
-    const picked = set === undefined ? [] : pickMembers(set.members, set.size, count ?? 1, new Dice(seed));
-    for (const member of picked) set?.remove(member);
+    const picked = set?.pop(count ?? 1, new Dice(seed), level) ?? [];
     if (picked.length > 0) set?.save();
     return count === undefined ? (picked[0] ?? null) : new SetReply(picked);
   },

@@ -16,5 +16,6 @@ export const sunion: CommandDefinition = {
   summary: 'Returns the members that any of several sets has.',
   syntax: 'key...',
   complexity: 'O(N) for N members in all sets',
+  estimateElements: (sizes, args) => sizes.countCombined('union', args),
   execute: ({ keyspace }, args) => new SetReply([...unionOf(keyspace, args)]),
 };

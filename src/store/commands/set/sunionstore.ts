@@ -17,6 +17,7 @@ export const sunionstore: CommandDefinition = {
   syntax: 'destination key...',
   complexity: 'O(N) for N members in all sets',
   keyAccess: ['write', 'read'],
+  estimateElements: (sizes, args) => sizes.countCombined('union', args.slice(1), args[0]),
   execute({ keyspace }, args) {
     const members = [...unionOf(keyspace, args.slice(1))];
     return MemberSet.store(keyspace, args[0]!, members);

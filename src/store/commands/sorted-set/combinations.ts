@@ -169,6 +169,10 @@ function returning(operation: Operation, purpose: 'members' | 'count', details: 
       const question = parse(args, operation, purpose, name);
       return question instanceof ErrorReply ? question : undefined;
     },
+    estimateElements(sizes, args) {
+      const question = parse(args, operation, purpose, name);
+      return question instanceof ErrorReply ? 0 : sizes.countCombined(operation, question.keys);
+    },
     execute({ keyspace }, args) {
       const question = parse(args, operation, purpose, name);
       if (question instanceof ErrorReply) return question;
@@ -201,6 +205,10 @@ function storing(operation: Operation, details: Details): CommandDefinition {
     validate(args) {
       const question = parse(args.slice(1), operation, 'store', name);
       return question instanceof ErrorReply ? question : undefined;
+    },
+    estimateElements(sizes, args) {
+      const question = parse(args.slice(1), operation, 'store', name);
+      return question instanceof ErrorReply ? 0 : sizes.countCombined(operation, question.keys, args[0]);
     },
     execute({ keyspace }, args) {
       const question = parse(args.slice(1), operation, 'store', name);

@@ -1,13 +1,28 @@
 /** The three ways in which commands name a range of a sorted set: by rank, by score, or by member. */
 import { clampToSafe, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
+import type { CollectionSizes } from '../../collections/collection-sizes.js';
 import { parseScoreRange } from '../../collections/scores.js';
-import { parseMemberRange, type SortedSet, type Span } from '../../collections/sorted-set.js';
+import { parseMemberRange, SortedSet, type Span } from '../../collections/sorted-set.js';
 import { ErrorReply } from '../../reply.js';
 
 export type RangeKind = 'rank' | 'score' | 'member';
 
 /** Finds the range in a set. */
 export type SpanFinder = (set: SortedSet) => Span;
+
+/** Estimates how many members a range has, up to `limit`. */
+export function estimateSpan(
+  sizes: CollectionSizes,
+  key: Buffer,
+  findSpan: SpanFinder,
+  limit = Number.POSITIVE_INFINITY,
+): number {
+  return sizes.countPart(key, limit, () => {
+    const set = SortedSet.find(sizes.keyspace, key);
+    const span = set && findSpan(set);
+    return span === undefined ? 0 : span.end - span.first;
+  });
+}
 
 export function parseSpan(kind: RangeKind, min: Buffer, max: Buffer): SpanFinder | ErrorReply {
   if (kind === 'rank') {

@@ -1,9 +1,10 @@
 /** ZCOUNT and ZLEXCOUNT, and the commands that remove a range: ZREMRANGEBYRANK, ZREMRANGEBYSCORE, ZREMRANGEBYLEX */
+import { FIRST_LEVEL } from '../../../base/levels.js';
 import { SortedSet } from '../../collections/sorted-set.js';
 import type { CommandDefinition } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
 import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
-import { parseSpan, type RangeKind } from './spans.js';
+import { estimateSpan, parseSpan, type RangeKind } from './spans.js';
 
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'since' | 'summary'>;
 
@@ -58,16 +59,22 @@ function removing(kind: RangeKind, details: Details): CommandDefinition {
     flags: ['write'],
     category: 'sorted-set',
     syntax: kind === 'rank' ? 'key start stop' : 'key min max',
-    complexity: 'O(M log N) for M removed members of a set of N',
+    complexity: 'O(M log N) for a set of N, and M members that are removed or that stay, whichever are fewer',
     validate: checkOf(kind),
-    execute({ keyspace }, args) {
+    estimateElements(sizes, args) {
+      if (kind === 'rank') return sizes.countTrim(args[0]!, sizes.countRanks(args[0]!, args[1]!, args[2]!));
+      const findSpan = parseSpan(kind, args[1]!, args[2]!);
+      return findSpan instanceof ErrorReply
+        ? 0
+        : sizes.countTrim(args[0]!, estimateSpan(sizes, args[0]!, findSpan));
+    },
+    execute({ keyspace, level = FIRST_LEVEL }, args) {
       const spanIn = parseSpan(kind, args[1]!, args[2]!);
       if (spanIn instanceof ErrorReply) return spanIn;
       const set = SortedSet.find(keyspace, args[0]!);
-      const members = set?.members(spanIn(set)) ?? [];
-      for (const { member } of members) set?.remove(member);
-      if (members.length > 0) set?.save();
-      return members.length;
+      const removedCount = set?.removeSpan(spanIn(set), level) ?? 0;
+      if (removedCount > 0) set?.save();
+      return removedCount;
     },
   };
 }

@@ -1,4 +1,5 @@
 /** ZPOPMIN key [count], ZPOPMAX key [count], ZMPOP numkeys key [key ...] MIN|MAX [COUNT count] */
+import { FIRST_LEVEL } from '../../../base/levels.js';
 import { clampToSafe, isWord, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
 import type { CommandDefinition } from '../../command.js';
@@ -10,9 +11,10 @@ const OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'value is out of range, mu
 const NO_KEYS = ErrorReply.of('WRONG_ARGUMENTS', 'numkeys should be greater than 0');
 const NO_COUNT = ErrorReply.of('WRONG_ARGUMENTS', 'count should be greater than 0');
 
-function pop(set: SortedSet, isReverse: boolean, count: number): ScoredMember[] {
+function pop(set: SortedSet, isReverse: boolean, count: number, level = FIRST_LEVEL): ScoredMember[] {
   const members = set.members({ first: 0, end: set.size }, isReverse, count);
-  for (const { member } of members) set.remove(member);
+  const first = isReverse ? set.size - members.length : 0;
+  set.removeSpan({ first, end: first + members.length }, level, members);
   if (members.length > 0) set.save();
   return members;
 }
@@ -39,12 +41,13 @@ function popping(
     syntax: 'key [count]',
     complexity: 'O(M log N) for M removed members of a set of N',
     validate: check,
-    execute({ keyspace }, args) {
+    estimateElements: (sizes, args) => sizes.countRequested(args[0]!, args[1]),
+    execute({ keyspace, level }, args) {
       const error = check(args);
       if (error !== undefined) return error;
       const set = SortedSet.find(keyspace, args[0]!);
       const count = args[1] === undefined ? undefined : clampToSafe(parseInteger(args[1])!);
-      const members = set === undefined ? [] : pop(set, isReverse, count ?? 1);
+      const members = set === undefined ? [] : pop(set, isReverse, count ?? 1, level);
       if (count !== undefined) return membersReply(members, true);
       return members.flatMap(({ member, score }) => [member, new DoubleReply(score)]);
     },
@@ -102,13 +105,18 @@ export const zmpop: CommandDefinition = {
     const wanted = parse(args);
     return wanted instanceof ErrorReply ? wanted : undefined;
   },
-  execute({ keyspace }, args) {
+  estimateElements(sizes, args) {
+    const wanted = parse(args);
+    if (wanted instanceof ErrorReply) return 0;
+    return wanted.keys.reduce((most, key) => Math.max(most, sizes.count(key, wanted.count)), 0);
+  },
+  execute({ keyspace, level }, args) {
     const wanted = parse(args);
     if (wanted instanceof ErrorReply) return wanted;
     for (const key of wanted.keys) {
       const set = SortedSet.find(keyspace, key);
       if (set === undefined) continue;
-      const members = pop(set, wanted.isReverse, wanted.count);
+      const members = pop(set, wanted.isReverse, wanted.count, level);
       return [key, members.map(({ member, score }) => [member, new DoubleReply(score)])];
     }
     return NULL_ARRAY;

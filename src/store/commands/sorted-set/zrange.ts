@@ -1,10 +1,12 @@
 /** ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES], its older forms, and ZRANGESTORE */
+
 import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import type { CollectionSizes } from '../../collections/collection-sizes.js';
 import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
 import type { CommandDefinition } from '../../command.js';
 import { DoubleReply, ErrorReply, PairsReply, type Reply } from '../../reply.js';
 import { ONE_KEY, READS_COLLECTION, TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
-import { parseSpan, type RangeKind, type SpanFinder } from './spans.js';
+import { estimateSpan, parseSpan, type RangeKind, type SpanFinder } from './spans.js';
 
 const LIMIT_BY_RANK = ErrorReply.of(
   'WRONG_ARGUMENTS',
@@ -23,6 +25,7 @@ interface Form {
 }
 
 interface Question {
+  readonly kind: RangeKind;
   readonly spanIn: SpanFinder;
   readonly isReverse: boolean;
   readonly offset: number;
@@ -66,7 +69,7 @@ function parse(args: readonly Buffer[], form: Form): Question | ErrorReply {
     // The ranks of a reverse range count from the end.
     return isReverse && kind === 'rank' ? { first: set.size - span.end, end: set.size - span.first } : span;
   };
-  return { spanIn, isReverse, offset, limit, withScores };
+  return { kind, spanIn, isReverse, offset, limit, withScores };
 }
 
 function membersOf(set: SortedSet | undefined, question: Question): ScoredMember[] {
@@ -75,6 +78,18 @@ function membersOf(set: SortedSet | undefined, question: Question): ScoredMember
   const { first, end } = spanIn(set);
   const span = isReverse ? { first, end: end - offset } : { first: first + offset, end };
   return set.members(span, isReverse, limit < 0 ? undefined : limit);
+}
+
+function estimateRange(sizes: CollectionSizes, args: readonly Buffer[], form: Form): number {
+  const question = parse(args, form);
+  if (question instanceof ErrorReply) return 0;
+  const { kind, spanIn, offset, limit } = question;
+  if (kind === 'rank') return sizes.countRanks(args[0]!, args[1]!, args[2]!);
+  const findRest: SpanFinder = (set) => {
+    const { first, end } = spanIn(set);
+    return { first: first + Math.max(0, offset), end };
+  };
+  return estimateSpan(sizes, args[0]!, findRest, limit < 0 ? undefined : limit);
 }
 
 export function membersReply(members: readonly ScoredMember[], withScores: boolean): Reply {
@@ -97,6 +112,7 @@ function ranging(form: Form, details: Details): CommandDefinition {
       const question = parse(args, form);
       return question instanceof ErrorReply ? question : undefined;
     },
+    estimateElements: (sizes, args) => estimateRange(sizes, args, form),
     execute({ keyspace }, args) {
       const question = parse(args, form);
       if (question instanceof ErrorReply) return question;
@@ -190,6 +206,7 @@ export const zrangestore: CommandDefinition = {
     const question = parse(args.slice(1), STORES);
     return question instanceof ErrorReply ? question : undefined;
   },
+  estimateElements: (sizes, args) => sizes.store(args[0], estimateRange(sizes, args.slice(1), STORES)),
   execute({ keyspace }, args) {
     const question = parse(args.slice(1), STORES);
     if (question instanceof ErrorReply) return question;

@@ -53,6 +53,7 @@ export const zrandmember: CommandDefinition = {
   syntax: 'key [count [WITHSCORES]]',
   complexity: 'O(N) for N members that are returned',
   validate: check,
+  estimateElements: (sizes, args) => sizes.countPicks(args[0]!, args[1]),
   execute({ keyspace, seed = 0 }, args) {
     const count = args[1] === undefined ? undefined : parsePickCount(args[1]);
     if (count instanceof ErrorReply) return count;

@@ -1,4 +1,5 @@
 /** XCLAIM and XAUTOCLAIM: a consumer takes over pending entries. Both drop pending entries that the stream has lost. */
+
 import {
   clampToSafe,
   INT64_MAX,
@@ -22,6 +23,7 @@ import {
 import type { CommandDefinition } from '../../command.js';
 import { ErrorReply, type Reply } from '../../reply.js';
 import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { estimatePending } from './estimates.js';
 import { errorIn, invalid, noKeyOrGroup } from './replies.js';
 
 const WRONG_COUNT = invalid('COUNT must be > 0');
@@ -214,6 +216,11 @@ export const xautoclaim: CommandDefinition = {
   syntax: 'key group consumer min-idle-time first-id [COUNT count] [JUSTID]',
   complexity: 'O(M log N) for a COUNT of M, with N pending entries',
   validate: (args) => errorIn(parseSearch(args)) ?? refusalOfNames([args[2]!]),
+  estimateElements(sizes, args) {
+    const search = parseSearch(args);
+    if (search instanceof ErrorReply) return 0;
+    return Math.min(search.count * ATTEMPTS, estimatePending(sizes, args[0]!, args[1]!));
+  },
   execute({ keyspace, nowMs }, args) {
     const search = parseSearch(args);
     if (search instanceof ErrorReply) return search;

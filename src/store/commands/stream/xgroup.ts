@@ -1,4 +1,5 @@
 /** XGROUP CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER key group ... */
+
 import { isWord, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
 import { refusalOfNames } from '../../collections/collection.js';
 import { Stream } from '../../collections/stream.js';
@@ -7,6 +8,7 @@ import { INVALID_ID, isSign, parseId, parseIdOrSign } from '../../collections/st
 import type { CommandDefinition, ExecutionContext, KeySpace } from '../../command.js';
 import { ErrorReply, OK, type Reply } from '../../reply.js';
 import { WRITES_COLLECTION } from '../../shapes.js';
+import { estimatePending } from './estimates.js';
 import { STREAM_CHANGE } from './events.js';
 import { invalid, noGroup } from './replies.js';
 import { withSubcommands, wrongOptions } from './subcommands.js';
@@ -159,4 +161,8 @@ export const xgroup: CommandDefinition = {
   complexity:
     'O(log N) for N records of the stream; DELCONSUMER takes that for each pending entry of the consumer',
   validate: (args) => container.validate(args) ?? refusalOfNames(args.slice(2, OPTIONS_AT)),
+  estimateElements: (sizes, args) =>
+    args.length === 4 && isWord(args[0]!, 'DELCONSUMER')
+      ? estimatePending(sizes, args[1]!, args[2]!, args[3])
+      : 0,
 };

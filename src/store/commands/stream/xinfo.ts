@@ -183,6 +183,14 @@ export const xinfo: CommandDefinition = {
   syntax: '(CONSUMERS|GROUPS|STREAM) key [argument...]',
   complexity: 'O(N) for N groups, consumers or entries that are returned',
   timedFromArguments: 3,
+  estimateElements(sizes, [, key, , , limit]) {
+    // Only STREAM FULL COUNT has that many arguments.
+    const count = limit && parseInteger(limit);
+    if (count === undefined || count < 0) return 0;
+    const stream = Stream.find(sizes.keyspace, key!);
+    const bound = clampToSafe(count) || Number.POSITIVE_INFINITY;
+    return stream === undefined ? 0 : Math.min(bound, stream.length) + Math.min(bound, stream.pendingCount);
+  },
   onOtherClock: (args, aheadMs) => ({
     definition: xinfo,
     args,

@@ -1,4 +1,5 @@
 /** XACK and XPENDING. */
+
 import {
   clampToSafe,
   integerText,
@@ -21,6 +22,7 @@ import {
 import type { CommandDefinition } from '../../command.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../reply.js';
 import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
+import { estimatePending } from './estimates.js';
 import { errorIn, noKeyOrGroup } from './replies.js';
 
 export const xack: CommandDefinition = {
@@ -116,6 +118,13 @@ export const xpending: CommandDefinition = {
   syntax: 'key group [[IDLE min-idle-time] first-id last-id count [consumer]]',
   complexity: 'O(N) for N entries that are looked at, or N consumers in the summary',
   validate: (args) => errorIn(parse(args)),
+  estimateElements(sizes, args) {
+    const query = parse(args);
+    if (query === undefined || query instanceof ErrorReply) return 0;
+    const pendingCount = estimatePending(sizes, args[0]!, args[1]!, query.consumerName);
+    // With IDLE it may skip any number of entries.
+    return query.minIdleMs > 0 ? pendingCount : Math.min(pendingCount, query.count);
+  },
   execute({ keyspace, nowMs }, args) {
     const query = parse(args);
     if (query instanceof ErrorReply) return query;

@@ -1,10 +1,12 @@
 /** XLEN, XRANGE and XREVRANGE. */
+
 import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { Stream } from '../../collections/stream.js';
 import { parseEnd, parseStart, type StreamId } from '../../collections/stream-id.js';
 import type { CommandDefinition } from '../../command.js';
 import { ErrorReply, NULL_ARRAY } from '../../reply.js';
 import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { estimateRange } from './estimates.js';
 import { entryReply, errorIn } from './replies.js';
 
 export const xlen: CommandDefinition = {
@@ -59,6 +61,12 @@ function ranging(
     syntax: `key ${isReverse ? 'last-id first-id' : 'first-id last-id'} [COUNT count]`,
     complexity: 'O(log N+M) for N entries, M of which are returned',
     validate: (args) => errorIn(parse(args, isReverse)),
+    estimateElements(sizes, args) {
+      const range = parse(args, isReverse);
+      return range instanceof ErrorReply
+        ? 0
+        : estimateRange(sizes, args[0]!, range.start, range.end, range.count);
+    },
     execute({ keyspace }, args) {
       const range = parse(args, isReverse);
       if (range instanceof ErrorReply) return range;

@@ -1,9 +1,11 @@
 /** XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]. `execute` never waits. */
+
 import { Stream } from '../../collections/stream.js';
 import { MAX_ID } from '../../collections/stream-id.js';
 import type { CommandDefinition } from '../../command.js';
 import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../reply.js';
 import { MOVING_KEYS, READS_COLLECTION } from '../../shapes.js';
+import { estimateRead } from './estimates.js';
 import { keysOfRead, parseReadRequest } from './read-request.js';
 import { entryReply, errorIn } from './replies.js';
 import { waitingOfRead } from './waiting.js';
@@ -23,6 +25,7 @@ export const xread: CommandDefinition = {
   complexity: 'O(log N+M) for each stream of N entries, M of which are returned',
   validate: (args) => errorIn(parseReadRequest(args, false)),
   waitingOf: waitingOfRead,
+  estimateElements: (sizes, args) => estimateRead(sizes, parseReadRequest(args, false)),
   execute({ keyspace }, args) {
     const request = parseReadRequest(args, false);
     if (request instanceof ErrorReply) return request;

@@ -3,6 +3,7 @@
  *
  * `execute` never waits. When it answers a null array it has changed nothing: as in Redis 7.0, a consumer is created when it is first served.
  */
+
 import { refusalOfNames } from '../../collections/collection.js';
 import { Stream } from '../../collections/stream.js';
 import type { StreamGroup } from '../../collections/stream-group.js';
@@ -10,6 +11,7 @@ import { idText, MAX_ID, type StreamId } from '../../collections/stream-id.js';
 import type { CommandDefinition } from '../../command.js';
 import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../reply.js';
 import { MOVING_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { estimateRead } from './estimates.js';
 import { Progress } from './progress.js';
 import { keysOfRead, parseReadRequest, type ReadRequest } from './read-request.js';
 import { entryReply, noKeyOrGroup } from './replies.js';
@@ -70,6 +72,7 @@ export const xreadgroup: CommandDefinition = {
     return request instanceof ErrorReply ? request : refusalOfNames([request.group!.consumer]);
   },
   waitingOf: (args) => waitingOfGroupRead(args, quoinWokenRead),
+  estimateElements: (sizes, args) => estimateRead(sizes, parseReadRequest(args, true)),
   execute({ keyspace, nowMs }, args) {
     const request = parseReadRequest(args, true);
     if (request instanceof ErrorReply) return request;
@@ -108,6 +111,7 @@ export const quoinWokenRead: CommandDefinition = {
   category: 'stream',
   summary: 'Delivers new entries of a stream to a consumer that has waited.',
   internal: true,
+  estimateElements: (sizes, args) => estimateRead(sizes, parseReadRequest(args, true)),
   execute(context, args) {
     const request = parseReadRequest(args, true);
     if (request instanceof ErrorReply) return request;

@@ -1,0 +1,28 @@
+/** Estimates the work of LINSERT, LPOS and LREM, which stop at their last match. */
+import type { CollectionSizes } from '../../collections/collection-sizes.js';
+import { List } from '../../collections/list.js';
+
+/** A longer list is searched this far. If the matches are not there, the command is assumed to read the whole list. */
+const PROBED_ELEMENTS = 1000;
+
+interface Search {
+  readonly value: Buffer;
+  readonly matchCount: number;
+  readonly isReverse: boolean;
+  readonly maxCompared?: number;
+}
+
+export function estimateSearch(sizes: CollectionSizes, key: Buffer, search: Search): number {
+  const { value, matchCount, isReverse, maxCompared = Number.POSITIVE_INFINITY } = search;
+  const bound = sizes.count(key, maxCompared);
+  // Probing repeats work, which pays only where it can spare an announcement.
+  if (bound < 10 * PROBED_ELEMENTS || matchCount > PROBED_ELEMENTS) return bound;
+  return sizes.countPart(key, bound, () => {
+    let [compared, missing] = [0, matchCount];
+    List.find(sizes.keyspace, key)?.walk((element) => {
+      if (element.value.equals(value)) missing--;
+      return ++compared < PROBED_ELEMENTS && missing > 0;
+    }, isReverse);
+    return missing > 0 ? bound : compared;
+  });
+}
