@@ -1,21 +1,13 @@
 /** A machine that has left a cluster joins it again under its id, with an empty directory, and keeps what it promises from then on. */
 import { rmSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { waitFor } from '../../bench/support/wait.js';
-import { type Fleet, PATIENCE_MS, withFleet } from '../support/fleet.js';
+import { type Fleet, withFleet } from '../support/fleet.js';
 
 const BUCKETS = ['default', 'mencius', 'quorum'];
 const KEYS = Array.from({ length: 20 }, (_, number) => `key${number}`);
-/** A node reports an election with these, and on a busy machine one can start at any time. */
-const ELECTION_STATUSES = [503, 504];
 
-/** Sends an idempotent request, and repeats it during elections. */
 async function ask(fleet: Fleet, id: string, path: string, options: RequestInit = {}): Promise<Response> {
-  const answer = await waitFor(`${id} to serve ${path}`, PATIENCE_MS, async () => {
-    const response = await fetch(`http://${fleet.node(id).http}${path}`, options);
-    if (ELECTION_STATUSES.includes(response.status)) throw new Error(await response.text());
-    return response;
-  });
+  const answer = await fetch(`http://${fleet.node(id).http}${path}`, options);
   if (!answer.ok) throw new Error(`${path} at ${id}: ${answer.status} ${await answer.text()}`);
   return answer;
 }
