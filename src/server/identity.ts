@@ -93,7 +93,7 @@ export function openLevel(
       disk.replace(`${directory}/${IDENTITY_FILE}`, encodeIdentity(identity, level, release));
       logger.info(
         { clusterLevel: level },
-        'the level has risen: this node cannot go back to an older version',
+        'the node uses this level from now on: a version without it cannot open its directory',
       );
     },
   });
