@@ -39,6 +39,7 @@ const EQUIVALENTS: readonly (readonly [ours: string, theirs: string])[] = [
   [`quoin.increment default ${KEY} 1`, `incrby ${KEY} 1`],
   [`quoin.place ${KEY} element`, `restore ${KEY} 0 v`],
   [`quoin.read default ${KEY}`, `get ${KEY}`],
+  [`quoin.recount ${KEY}`, `restore ${KEY} 0 v`],
   [`quoin.remove default ${KEY}`, `del ${KEY}`],
   [`quoin.take default ${KEY}`, `getdel ${KEY}`],
   [`quoin.touch default ${KEY} 1`, `pexpire ${KEY} 1`],

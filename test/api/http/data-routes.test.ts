@@ -225,7 +225,8 @@ test('the slow log and the usage of buckets need their rights', async () => {
   ]);
   const readUsage = async () =>
     ((await (await get('/v1/cluster/usage')).json()) as { buckets: object[] }).buckets[0];
-  expect(await readUsage()).toEqual({
+  // A node reuses the sizes that it has gathered for a moment.
+  await expect.poll(readUsage).toEqual({
     name: 'default',
     keys: 1,
     dataBytes: expect.toSatisfy((bytes: number) => bytes >= 10),

@@ -158,6 +158,8 @@ const SCRIPTS: Record<string, string[][]> = {
     ['MEMORY', 'USAGE', 'absent', 'NOSUCH', '1'],
     ['MEMORY', 'USAGE', 'absent', 'SAMPLES', '0'],
     ['MEMORY', 'USAGE', 'absent', 'SAMPLES', '-1'],
+    // On a busy machine any command can be slow.
+    ['CONFIG', 'SET', 'slowlog-log-slower-than', '-1'],
     ['SLOWLOG', 'RESET'],
     ['SLOWLOG', 'LEN'],
     ['SLOWLOG', 'GET'],
