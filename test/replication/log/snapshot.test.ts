@@ -197,6 +197,21 @@ describe('a follower that is behind the log', () => {
     expect([...numbers].sort((left, right) => left - right)).toEqual([0, 1, 2, 3, 4]);
   });
 
+  test('makes its source read only a few slots at a time, also when they are empty', () => {
+    // Frames are so large that the bytes of a chunk alone would not limit it.
+    restore();
+    restore = changeLimits({ retainedLogEntries: 0, maxFrameBytes: 256 * 1024 });
+    const world = new ReplicaWorld({ seed: 'empty slots' });
+    const follower = laggard(world);
+    const counts: number[] = [];
+    world.seen = (message) => {
+      if (isChunk(message)) counts.push(decodeSlotChunk(message.body).reader.u32());
+    };
+    follower.start();
+    world.until('chunks come', () => counts.some((count) => count > 0));
+    expect(Math.max(...counts)).toBeLessThanOrEqual(128);
+  });
+
   test('gets no chunk twice, and is not given up, while the link is slow', () => {
     const world = new ReplicaWorld({ seed: 'slow' });
     const follower = laggard(world);
