@@ -33,17 +33,17 @@ function countWrites(store: TestMachine, words: Words): number {
 }
 
 describe('a command that removes most of a collection', () => {
-  const TRIMS: readonly (readonly [keyof typeof FILLS, ...Words])[] = [
-    ['l', 'ltrim', 'l', 0, 0],
-    ['l', 'lpop', 'l', SIZE - 1],
-    ['l', 'rpop', 'l', SIZE - 1],
-    ['s', 'spop', 's', SIZE - 1],
-    ['z', 'zremrangebyrank', 'z', 0, -2],
-    ['z', 'zremrangebyscore', 'z', 1, 'inf'],
-    ['z', 'zpopmax', 'z', SIZE - 1],
+  const TRIMS: readonly (readonly [keyof typeof FILLS, Words])[] = [
+    ['l', ['ltrim', 'l', 0, 0]],
+    ['l', ['lpop', 'l', SIZE - 1]],
+    ['l', ['rpop', 'l', SIZE - 1]],
+    ['s', ['spop', 's', SIZE - 1]],
+    ['z', ['zremrangebyrank', 'z', 0, -2]],
+    ['z', ['zremrangebyscore', 'z', 1, 'inf']],
+    ['z', ['zpopmax', 'z', SIZE - 1]],
   ];
 
-  test.each(TRIMS)('writes only what stays, keeps the expiry, and leaks nothing: %s %s', (key, ...words) => {
+  test.each(TRIMS)('writes only what stays, keeps the expiry, and leaks nothing: %s %j', (key, words) => {
     const store = createStore(FILLS[key], ['expire', key, 100]);
     const recordsPerElement = key === 'z' ? 2 : 1;
     expect(countWrites(store, words)).toBe(recordsPerElement + 1);
@@ -52,7 +52,7 @@ describe('a command that removes most of a collection', () => {
     expect(elementCount(store)).toBe(recordsPerElement);
   });
 
-  test.each(TRIMS)('removes each element at level 1: %s %s', (key, ...words) => {
+  test.each(TRIMS)('removes each element at level 1: %s %j', (key, words) => {
     const store = createStore();
     store.level = 1;
     store.run(...FILLS[key]);
