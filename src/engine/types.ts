@@ -140,6 +140,8 @@ export interface OrderedKeys {
   walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): boolean;
   /** Present in an order that is always known. */
   readonly ranks?: KeyRanks;
+  /** Runs work that adds many keys and clears no slot. The keys are put in order together, which is faster. */
+  batch?<Result>(work: () => Result): Result;
 }
 
 /** An order that is always known, with the place of each key in it. Its engine has exactly these keys. */

@@ -12,11 +12,11 @@ type Words = readonly [string, ...Word[]];
 
 const SIZE = 2000;
 const MEMBERS = Array.from({ length: SIZE }, (_, number) => `m${number}`);
-const FILLS = {
+const FILLS: Record<'l' | 's' | 'z', Words> = {
   l: ['rpush', 'l', ...MEMBERS],
   s: ['sadd', 's', ...MEMBERS],
   z: ['zadd', 'z', ...MEMBERS.flatMap((member, number) => [number, member])],
-} satisfies Record<string, Words>;
+};
 
 function createStore(...commands: readonly Words[]): TestMachine {
   const store = new TestMachine({ buckets: [{ ...bucketOf(0), slot: 5 }] });

@@ -15,10 +15,42 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
   readonly ranks: KeyRanks = this;
   readonly #engine: Engine;
   #isChecked = false;
+  /** During a batch, the new keys that are not in the tree yet. */
+  #pending: string[] | undefined;
 
   constructor(engine: Engine, pages: Engine) {
     super(engine, pages);
     this.#engine = engine;
+  }
+
+  batch<Result>(work: () => Result): Result {
+    if (this.#pending !== undefined) return work();
+    this.#pending = [];
+    try {
+      return work();
+    } finally {
+      const keys = this.#pending;
+      this.#pending = undefined;
+      this.#addAll(keys);
+    }
+  }
+
+  override add(key: Buffer): void {
+    if (this.#pending === undefined) super.add(key);
+    else this.#pending.push(key.toString('latin1'));
+  }
+
+  override remove(key: Buffer): void {
+    this.#flush();
+    super.remove(key);
+  }
+
+  #flush(): void {
+    if (this.#pending !== undefined) this.#addAll(this.#pending.splice(0));
+  }
+
+  #addAll(keys: string[]): void {
+    if (keys.length > 0 && this.isBegun) this.attempt(() => this.tree.addSorted(keys.sort()));
   }
 
   protected override clearOne(slot: number): void {
@@ -34,6 +66,7 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
 
   /** To be called before each use. */
   #finish(): void {
+    this.#flush();
     while (this.advance());
     if (this.#isChecked) return;
     this.#isChecked = true;

@@ -162,6 +162,34 @@ export function withKey(page: Buffer, key: Buffer, child: number, place: Place):
   return Buffer.concat(parts);
 }
 
+/** Returns the first key of a page that comes after `key`. `place`: the result of `findPlace` for it. */
+export function findNextKey(page: Buffer, key: Buffer, place: Place): Buffer | undefined {
+  const at = place.isFound ? rawEntryAt(page, place.at).end : place.at;
+  if (at === page.length) return undefined;
+  const { shared, bytes } = rawEntryAt(page, at);
+  return Buffer.concat([key.subarray(0, shared), bytes]);
+}
+
+/** Returns a leaf with more keys. They are sorted, and all belong at `place`, which `findPlace` has returned for the first one. */
+export function withKeys(page: Buffer, keys: readonly Buffer[], place: Place): Buffer {
+  const writer = new ByteWriter(2 * page.length + 64);
+  const write = (key: Buffer, shared: number): void => {
+    writer.varint(shared);
+    writer.varint(key.length - shared);
+    for (let i = shared; i < key.length; i++) writer.u8(key[i]!);
+    writer.varint(0);
+  };
+  writer.raw(page.subarray(0, place.at));
+  for (const [i, key] of keys.entries())
+    write(key, i === 0 ? place.sharedBefore : sharedBytes(keys[i - 1]!, key));
+  const next = findNextKey(page, keys[0]!, place);
+  if (next !== undefined) {
+    write(next, sharedBytes(keys.at(-1)!, next));
+    writer.raw(page.subarray(rawEntryAt(page, place.at).end));
+  }
+  return writer.take();
+}
+
 /** The page without the key that was found. */
 export function withoutKey(page: Buffer, { at }: Place): Buffer {
   const removed = rawEntryAt(page, at);

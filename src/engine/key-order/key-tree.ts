@@ -15,6 +15,7 @@ import { hash32 } from '../../base/slots.js';
 import type { Engine, OrderVisitor } from '../types.js';
 import {
   childrenBefore,
+  findNextKey,
   findPlace,
   type PageEntry,
   PageKeys,
@@ -22,6 +23,7 @@ import {
   readPage,
   sharedBytes,
   withKey,
+  withKeys,
   withoutKey,
   writePage,
 } from './key-page.js';
@@ -34,6 +36,8 @@ const MIN_PAGE_BYTES = MAX_PAGE_BYTES / 8;
 /** The number of the next new page. Absent while the tree is incomplete. */
 const HEAD = 0;
 const ROOT = 1;
+/** What an entry of a leaf usually takes besides the bytes of its key. */
+const ENTRY_BYTES = 3;
 const NOTHING = Buffer.alloc(0);
 
 /** A page of the tree cannot be read. */
@@ -88,6 +92,24 @@ export class KeyTree {
     if (path.at(-1)!.place.isFound) return;
     this.#recount(path, 1);
     this.#insert(path, key, 0);
+  }
+
+  /** Adds sorted keys, which are latin-1 strings. Keys that become neighbours in a leaf share one descent and one write. */
+  addSorted(keys: readonly string[]): void {
+    for (let next = 0; next < keys.length; ) {
+      const key = Buffer.from(keys[next]!, 'latin1');
+      const path = this.#pathTo(key);
+      const { number, page, place } = path.at(-1)!;
+      if (place.isFound) {
+        next++;
+        continue;
+      }
+      const run = takeRun(keys, next, key, path);
+      this.#recount(path, run.length);
+      if (run.length === 1) this.#insert(path, key, 0);
+      else this.#write(number, withKeys(page, run, place));
+      next += run.length;
+    }
   }
 
   /** Harmless when there is no such key. */
@@ -322,6 +344,25 @@ export class KeyTree {
     const key = pageKey(number);
     this.#pages.remove(hash32(key) * 4, key);
   }
+}
+
+/** Returns `first`, which is `keys[start]`, and the following keys that fit into the same gap of its leaf. `path` leads to that gap. */
+function takeRun(keys: readonly string[], start: number, first: Buffer, path: readonly Step[]): Buffer[] {
+  const leaf = path.at(-1)!;
+  let end: string | undefined;
+  for (let depth = path.length - 1; depth >= 0 && end === undefined; depth--)
+    end = findNextKey(path[depth]!.page, first, path[depth]!.place)?.toString('latin1');
+  const run = [first];
+  let sizeBytes = leaf.page.length + ENTRY_BYTES + first.length - leaf.place.sharedBefore;
+  for (let i = start + 1; i < keys.length; i++) {
+    const text = keys[i]!;
+    if (text === keys[i - 1] || (end !== undefined && text >= end)) break;
+    const key = Buffer.from(text, 'latin1');
+    sizeBytes += ENTRY_BYTES + key.length - sharedBytes(run.at(-1)!, key);
+    if (sizeBytes > MAX_PAGE_BYTES) break;
+    run.push(key);
+  }
+  return run;
 }
 
 /** False: the visitor has stopped the walk. */

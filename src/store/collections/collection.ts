@@ -45,6 +45,8 @@ export interface Elements {
   discardedRanges(slot: number, id: CollectionId): KeyRange[];
   /** Has an element with this expiry expired? Elements are there until they are erased. */
   isExpiredAt(expiresAtMs: number): boolean;
+  /** Runs work that writes many new elements. It has the same result as without a batch, and is faster. */
+  batch<Result>(work: () => Result): Result;
   /** Number of keys before this one. */
   rankOf(key: Buffer): number;
   keyAt(slot: number, rank: number): Buffer | undefined;
@@ -62,7 +64,9 @@ const ORDER_BYTES = 16;
 /** From this level on a command that removes most of a collection rebuilds it from the elements that stay. */
 const REBUILD_LEVEL = 2;
 /** Up to this many elements are always removed one by one, which leaves no garbage. */
-export const FEW_REMOVALS = 256;
+const FEW_REMOVALS = 256;
+/** Sorting fewer new elements than this gains nothing. */
+const MIN_BATCH = 64;
 const NO_DETAILS = Buffer.alloc(0);
 const NOTHING = Buffer.alloc(0);
 
@@ -158,6 +162,12 @@ export class Collection implements CollectionHead {
     return (
       this.elements.rankOf(Buffer.concat([prefix, to])) - this.elements.rankOf(Buffer.concat([prefix, from]))
     );
+  }
+
+  /** Runs work that adds up to `count` elements. */
+  addMany(count: number, work: () => void): void {
+    if (count < MIN_BATCH) work();
+    else this.elements.batch(work);
   }
 
   /** Returns whether `clear` and adding the elements that stay is cheaper than removing `removedCount` elements one by one. */

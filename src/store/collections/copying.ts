@@ -38,11 +38,13 @@ export function copyElements(
   if (names.length > limit) return TOO_MANY;
   const copy = { ...head, id: elements.newId(slot) };
   const newPrefix = collectionPrefix(slot, copy.id);
-  for (const name of names) {
-    const record = elements.read(Buffer.concat([prefix, name]));
-    if (record !== undefined)
-      elements.write(Buffer.concat([newPrefix, name]), record.value, record.expiresAtMs);
-  }
+  elements.batch(() => {
+    for (const name of names) {
+      const record = elements.read(Buffer.concat([prefix, name]));
+      if (record !== undefined)
+        elements.write(Buffer.concat([newPrefix, name]), record.value, record.expiresAtMs);
+    }
+  });
   const owner = ownerKey(slot, copy.id);
   if (elements.has(owner)) elements.write(owner, newKey, 0);
   return storedHead(copy);

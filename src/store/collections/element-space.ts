@@ -126,6 +126,11 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     return keyOrder.ranks;
   }
 
+  batch<Result>(work: () => Result): Result {
+    const { keyOrder } = this.engine;
+    return keyOrder?.batch === undefined ? work() : keyOrder.batch(work);
+  }
+
   rankOf(key: Buffer): number {
     return this.#ranksIn(this.places.slotOf(key)).rankOf(key);
   }

@@ -91,6 +91,11 @@ export class Hash {
       : this.fields.names().map(memberIn);
   }
 
+  /** Runs work that adds up to `count` fields. */
+  addMany(count: number, work: () => void): void {
+    this.#collection.addMany(count, work);
+  }
+
   /** To be called once, after all changes. */
   save(): void {
     this.#collection.save();

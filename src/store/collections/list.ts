@@ -74,10 +74,12 @@ export class List {
     const outermost = this.#outermost(end);
     const step = end === 'left' ? -SPACING : SPACING;
     const first = outermost === undefined ? MIDDLE : positionOf(outermost) + step;
-    for (const [index, value] of values.entries()) {
-      this.#put(first + index * step, value);
-      this.#collection.count++;
-    }
+    this.#collection.addMany(values.length, () => {
+      for (const [index, value] of values.entries()) {
+        this.#put(first + index * step, value);
+        this.#collection.count++;
+      }
+    });
   }
 
   /** Pushes the values to the right end. */

@@ -32,9 +32,9 @@ export class MemberSet {
   }
 
   /** Stores these members under a key, whatever that has. Returns how many there are. */
-  static store(keyspace: KeySpace, key: Buffer, members: Iterable<Buffer>): number {
+  static store(keyspace: KeySpace, key: Buffer, members: readonly Buffer[]): number {
     const set = new MemberSet(replaceCollection(keyspace, key, 'set'));
-    for (const member of members) set.add(member);
+    set.addAll(members);
     set.save();
     return set.size;
   }
@@ -61,6 +61,15 @@ export class MemberSet {
     return true;
   }
 
+  /** Returns how many members are new. */
+  addAll(members: readonly Buffer[]): number {
+    const sizeBefore = this.size;
+    this.#collection.addMany(members.length, () => {
+      for (const member of members) this.add(member);
+    });
+    return this.size - sizeBefore;
+  }
+
   /** Returns whether it was there. */
   remove(member: Buffer): boolean {
     if (!this.members.remove(memberName(member))) return false;
@@ -79,7 +88,9 @@ export class MemberSet {
     const keptRanks = new Set(pickRanks(this.size, Math.max(0, this.size - count), dice));
     this.#collection.clear();
     this.members = this.#collection.section(MEMBERS);
-    for (const rank of keptRanks) this.members.put(names[rank]!);
+    this.#collection.addMany(keptRanks.size, () => {
+      for (const rank of keptRanks) this.members.put(names[rank]!);
+    });
     this.#collection.count = keptRanks.size;
     return names.filter((_, rank) => !keptRanks.has(rank)).map(memberIn);
   }

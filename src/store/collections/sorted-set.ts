@@ -80,9 +80,11 @@ export class SortedSet {
   }
 
   /** Stores these members under a key, whatever that has. Returns how many there are. */
-  static store(keyspace: KeySpace, key: Buffer, members: Iterable<ScoredMember>): number {
+  static store(keyspace: KeySpace, key: Buffer, members: readonly ScoredMember[]): number {
     const set = new SortedSet(replaceCollection(keyspace, key, 'zset'));
-    for (const { member, score } of members) set.set(member, score);
+    set.addMany(members.length, () => {
+      for (const { member, score } of members) set.set(member, score);
+    });
     set.save();
     return set.size;
   }
@@ -138,7 +140,9 @@ export class SortedSet {
     this.#collection.clear();
     this.scores = this.#collection.section(SCORES);
     this.#order = this.#collection.section(ORDER);
-    for (const { member, score } of kept) this.replace(member, undefined, score);
+    this.addMany(kept.length, () => {
+      for (const { member, score } of kept) this.replace(member, undefined, score);
+    });
     return end - first;
   }
 
@@ -224,6 +228,11 @@ export class SortedSet {
       if (!this.#order.has(name)) this.#order.put(name);
     }
     return true;
+  }
+
+  /** Runs work that adds up to `count` members. */
+  addMany(count: number, work: () => void): void {
+    this.#collection.addMany(count, work);
   }
 
   /** To be called once, after all changes. */

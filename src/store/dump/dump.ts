@@ -251,7 +251,9 @@ export function restoreValue(keyspace: KeySpace, key: Buffer, restored: Restored
   } else {
     const { pairs } = restored;
     const hash = Hash.open(keyspace, key);
-    for (let i = 0; i < pairs.length; i += 2) hash.set(pairs[i]!, pairs[i + 1]!);
+    hash.addMany(pairs.length / 2, () => {
+      for (let i = 0; i < pairs.length; i += 2) hash.set(pairs[i]!, pairs[i + 1]!);
+    });
     hash.save();
   }
   keyspace.setExpiry(key, expiresAtMs);

@@ -21,7 +21,9 @@ export function checkFields(args: readonly Buffer[], commandName: string): Error
 export function setFields(keyspace: KeySpace, args: readonly Buffer[]): number {
   const hash = Hash.open(keyspace, args[0]!);
   let added = 0;
-  for (let i = 1; i < args.length; i += 2) if (hash.set(args[i]!, args[i + 1]!)) added++;
+  hash.addMany(args.length / 2, () => {
+    for (let i = 1; i < args.length; i += 2) if (hash.set(args[i]!, args[i + 1]!)) added++;
+  });
   hash.save();
   return added;
 }

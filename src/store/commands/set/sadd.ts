@@ -19,8 +19,7 @@ export const sadd: CommandDefinition = {
   validate: (args) => refusalOfNames(args.slice(1)),
   execute({ keyspace }, args) {
     const set = MemberSet.open(keyspace, args[0]!);
-    let added = 0;
-    for (const member of args.slice(1)) if (set.add(member)) added++;
+    const added = set.addAll(args.slice(1));
     if (added > 0) set.save();
     return added;
   },

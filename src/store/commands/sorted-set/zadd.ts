@@ -68,15 +68,18 @@ function add(keyspace: KeySpace, key: Buffer, { options, members }: Addition): R
   let added = 0;
   let changed = 0;
   let last: number | undefined;
-  for (const { member, score: given } of set === undefined ? [] : members) {
-    const present = set!.scoreOf(member);
-    last = scoreFor(options, present, given);
-    if (Number.isNaN(last)) return NOT_A_NUMBER;
-    if (last === undefined || last === present) continue;
-    set!.replace(member, present, last);
-    if (present === undefined) added++;
-    else changed++;
-  }
+  set?.addMany(members.length, () => {
+    for (const { member, score: given } of members) {
+      const present = set.scoreOf(member);
+      last = scoreFor(options, present, given);
+      if (Number.isNaN(last)) return;
+      if (last === undefined || last === present) continue;
+      set.replace(member, present, last);
+      if (present === undefined) added++;
+      else changed++;
+    }
+  });
+  if (Number.isNaN(last)) return NOT_A_NUMBER;
   if (added + changed > 0) set!.save();
   if (options.has('INCR')) return last === undefined ? null : new DoubleReply(last);
   return options.has('CH') ? added + changed : added;
