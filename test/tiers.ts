@@ -40,6 +40,7 @@ export const FULL_IN_PROCESS_FILES = [
   'test/sim/queues.test.ts',
   'test/sim/scripts.test.ts',
   'test/server/scripts.test.ts',
+  'test/server/large-collections.test.ts',
   'test/server/watch-continuity.test.ts',
   'test/sim/collections.test.ts',
   'test/sim/locks.test.ts',
