@@ -152,7 +152,7 @@ class Run {
   readonly #patienceMs: number;
   #convergedMs = 0;
   /** Two nodes had no other ones to ask, and may have agreed on a wrong clock because it was later. */
-  #wentByLaterClock = false;
+  #wentByLaterClockAtMs: number | undefined;
   #clientsBusy = 0;
 
   constructor(options: RunOptions) {
@@ -276,7 +276,10 @@ class Run {
   #expiryJudgement(): ExpiryJudgement {
     const swarm = this.#swarm;
     return {
-      isTimeKept: (key, sinceMs) => this.#cluster.isTimeKept(key, sinceMs),
+      // Cluster time leaps when two nodes settle on the later of their clocks, which shortens the lives of all earlier keys.
+      isTimeKept: (key, sinceMs) =>
+        this.#cluster.isTimeKept(key, sinceMs) &&
+        (this.#wentByLaterClockAtMs ?? Number.NEGATIVE_INFINITY) < sinceMs,
       toleranceMs: (lastingMs) => timeToleranceMs(swarm, lastingMs),
     };
   }
@@ -318,7 +321,7 @@ class Run {
 
   #judgeVersion(version: number, w: number): void {
     // After a jump it is unknown which times a clock has shown.
-    if (this.#swarm.clockJumpEveryMs > 0 || this.#wentByLaterClock) return;
+    if (this.#swarm.clockJumpEveryMs > 0 || this.#wentByLaterClockAtMs !== undefined) return;
     const { wrongClockMs, quorum } = this.#swarm;
     const toleranceMs = timeToleranceMs(this.#swarm, this.#scheduler.nowMs);
     const wallTimesMs = this.#cluster.wallTimesMs(wrongClockMs);
@@ -333,7 +336,7 @@ class Run {
       ),
       observeWrites(() => this.#cluster.submitting),
       observeTime(() => {
-        this.#wentByLaterClock = true;
+        this.#wentByLaterClockAtMs = this.#scheduler.nowMs;
       }),
       observeMigrations(this.#checkers, (node) => this.#nemesis.primaryMigrates(node)),
       this.#memberChanges.observe(),
