@@ -205,7 +205,7 @@ describe('with small histories', () => {
     await scene.count(0);
     await scene.expectEveryChange();
     await scene.world.until('it has both', () => own.changes.length >= 2);
-    expect(own.changes).toEqual([`put {big}=${large('a')}`, `put {big}=${large('b')}`]);
+    expect(own.changes).toEqual([`put {big}=${String(large('a'))}`, `put {big}=${String(large('b'))}`]);
   });
 
   test('a command that changes more keys than the history holds disturbs no watcher', async () => {
@@ -227,7 +227,7 @@ describe('with small histories', () => {
       copies.map((key) => ['COPY', '{big}', key]),
     );
     await scene.world.until('it has them', () => own.changes.length > copies.length);
-    expect(own.changes).toEqual(['{big}', ...copies].map((key) => `put ${key}=${large('a')}`));
+    expect(own.changes).toEqual(['{big}', ...copies].map((key) => `put ${key}=${String(large('a'))}`));
   });
 
   test('overwritten values beyond the budget reset only the watchers that need them', async () => {

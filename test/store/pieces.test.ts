@@ -258,7 +258,9 @@ describe('watchers and scripts', () => {
     const { position } = feed.end();
     return () => {
       const read = feed.read(0, position, Number.POSITIVE_INFINITY);
-      return typeof read === 'string' ? read : read.changes.map(({ key, value }) => `${key}=${value}`);
+      return typeof read === 'string'
+        ? read
+        : read.changes.map(({ key, value }) => `${String(key)}=${String(value)}`);
     };
   }
 

@@ -91,7 +91,7 @@ test.each([PRIMARY, RAFT])(
 );
 
 test.each([PRIMARY, RAFT])(
-  'a leader of a $replication group that has no state gives its place to a member that lacks what nobody has, and that is lost',
+  'a member of a $replication group that has no state leaves the lead to one that lacks what nobody has, and that is lost',
   (protocol) => {
     const world = filled({ seed: 'nobody', protocol });
     const away = world.member('n3');
@@ -103,7 +103,12 @@ test.each([PRIMARY, RAFT])(
     for (const member of world.members) member.start();
     for (const member of others) lose(member, LOST);
     world.filter = ({ from, kind, body }) => from === away.id || kind !== MESSAGE.raft || !asksForVotes(body);
-    world.until('it leads', () => away.replica.leading);
+    if (protocol === RAFT) world.until('it leads', () => away.replica.leading);
+    else {
+      // A primary without a state could make the others drop theirs, so the member does not even campaign.
+      world.pass(10_000);
+      expect(away.replica.leading).toBe(false);
+    }
     world.filter = () => true;
     expect(away.replica.stateMissing).toBe(true);
     world.until('another one leads', () => others.some(({ replica }) => replica.leading));
