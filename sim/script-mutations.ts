@@ -3,7 +3,6 @@
 import { DataReplica } from '../src/replication/log/data-replica.js';
 import { BucketKeySpace } from '../src/store/key-space.js';
 import { SessionTable } from '../src/store/sessions.js';
-import { LateSlots } from '../src/store/slots/late-slots.js';
 import { EntryGuard } from '../src/store/trial/entry-guard.js';
 import { OverlayEngine } from '../src/store/trial/overlay-engine.js';
 import { Trial } from '../src/store/trial/trial.js';
@@ -58,13 +57,6 @@ export const SCRIPT_MUTATIONS: readonly Mutation[] = [
         patchMethod(SessionTable.prototype, 'hasOutcome', () => () => false),
         patchMethod(EntryGuard.prototype, 'noteRejected', () => () => {}),
       ]),
-  },
-  {
-    name: 'late-slot-replays-outdated-entry',
-    sentence:
-      'A slot that catches up from the log applies commands that the other replicas have turned down.',
-    focus: { ...SCRIPTS, replication: 'mencius', moveSlotsEveryMs: 0, loseSlotsEveryMs: 60 },
-    apply: () => undoAll([keepProposing(), patchMethod(LateSlots.prototype, 'noteRefused', () => () => {})]),
   },
   {
     name: 'effects-hidden-from-watchers',

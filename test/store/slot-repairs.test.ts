@@ -9,6 +9,7 @@ import { encodeForget, encodeFreeze } from '../../src/store/slots/slot-entries.j
 import { SlotRepairs } from '../../src/store/slots/slot-repairs.js';
 import { SLOT_MISSING } from '../../src/store/state-machine.js';
 import { bucketOf, bytes, copySlot, plain, TestMachine } from '../support/test-machine.js';
+import { evalWords, TrialMachine } from '../support/trial-machine.js';
 import { encodeAdopt } from './earlier-entries.js';
 import { problemOf } from './slot-world.js';
 
@@ -82,6 +83,22 @@ describe('a slot that is missing', () => {
       ['1', 'v', null],
     ]);
     expect(other.machine.encodeHead()).toEqual(whole.machine.encodeHead());
+  });
+
+  test('leaves out an entry from an outdated trial when it catches up', () => {
+    const [whole, other] = [new TrialMachine(), new TrialMachine()];
+    for (const replica of [whole, other]) replica.run('SET', 'k', 1);
+    other.machine.declareMissing([SLOT]);
+    other.machine.awaitMissing(other.index);
+    const late = new Content(whole);
+    const increment = evalWords("return redis.call('incr', KEYS[1])", 'k');
+    const payload = whole.encode(whole.try([whole.queue(['incr', 'k']), whole.queue(increment)]).logged);
+    for (const replica of [whole, other]) {
+      replica.run('SET', 'k', 10);
+      replica.apply(payload);
+    }
+    expect(late.giveTo(other)).toBe(true);
+    expect([whole, other].map((replica) => plain(replica.run('GET', 'k')))).toEqual(['10', '10']);
   });
 
   test('is still missing after a restart', () => {
