@@ -12,6 +12,7 @@ export const quoinRecount: CommandDefinition = {
   arity: 2,
   flags: ['write'],
   category: 'generic',
+  rightsCategories: ['dangerous'],
   since: '0.4.0',
   peeks: true,
   summary: 'Makes the count of a collection agree with its elements.',
