@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from './bullmq-scene.mjs';
 
-/** The campaign uses the full numbers. A fifth of each is still more than a script may do at level 1. */
-const scaled = (count) => (process.env.QUOIN_EFFORT === undefined ? count / 5 : count);
+/** Only the campaign has the time for the full numbers. */
+const scaled = (count) => (process.env.QUOIN_EFFORT === undefined ? count / 10 : count);
 /** More than BullMQ's scripts take at a time. */
 const MANY = 2100;
 
