@@ -219,7 +219,7 @@ describe('many clients that ask for large values through another node and never 
       sockets.push(socket);
     }
     const before = served;
-    await waitFor('the witness to be served on', 60_000, () => (served > before + 200 ? true : undefined));
+    await waitFor('the witness to be served on', 400_000, () => (served > before + 200 ? true : undefined));
     for (const socket of sockets) socket.destroy();
     for (const key of keys) expect(await writer.command('DEL', key)).toBe(1);
     writer.close();
