@@ -53,8 +53,9 @@ export const FULL_IN_PROCESS_FILES = [
   'test/protocol/anti-entropy/anti-entropy.test.ts',
 ];
 
-/** Files of the full tier that bound the number or the length of elections. They run one at a time, because load alone can start one. */
+/** Files of the full tier that bound the number or the length of elections. They run one at a time, because load alone can start one. So do files that keep all processors busy. */
 export const SERIAL_PROCESS_FILES = [
+  'test/process/bullmq-large.test.ts',
   'test/process/large-values.test.ts',
   'test/process/scripts.test.ts',
   'test/process/steady-leaders.test.ts',

@@ -73,8 +73,8 @@ export const LARGE_CASES = {
     const queue = scene.bullQueue();
     const count = scaled(7000);
     void queue.process(50, async () => {});
-    for (let added = 0; added < count; added += 200)
-      await queue.addBulk(Array.from({ length: 200 }, () => ({ data: {} })));
+    for (let added = 0; added < count; added += 100)
+      await queue.addBulk(Array.from({ length: 100 }, () => ({ data: {} })));
     await until('all are completed', async () => (await queue.getCompletedCount()) >= count);
     await sleep(1100);
     await queue.add({}, { removeOnComplete: { age: 1 } });
