@@ -33,7 +33,14 @@ async function consume(limiter) {
 
 export default {
   async bottleneck(place) {
-    const options = { id: place.name, datastore: 'ioredis', clientOptions: place.options, reservoir: 3 };
+    const options = {
+      id: place.name,
+      datastore: 'ioredis',
+      clientOptions: place.options,
+      reservoir: 3,
+      // A limiter that is silent for this long is dropped, and cannot register again with Redis 7 or Quoin.
+      clientTimeout: WINDOW_MS,
+    };
     const limiters = [new Bottleneck(options), new Bottleneck(options)];
     for (const limiter of limiters) {
       place.atEnd(() => limiter.disconnect());
