@@ -2,10 +2,6 @@
 import { type Table, thousands } from '../compare/table.js';
 import { median } from '../support/statistics.js';
 
-/** Of Redis's jobs a second. */
-const BULLMQ_TARGET = 0.7;
-/** Of the rate in a small collection. */
-const SIZE_TARGET = 0.8;
 export const CLIENTS = 50;
 export const FEW_ELEMENTS = 100;
 
@@ -37,20 +33,24 @@ export function typeTables(figures: TypeFigures): Table[] {
     {
       title: `Commands a second on one key by ${CLIENTS} clients, and jobs a second: medians`,
       rows: [
-        ['', 'quoin', 'redis-replicated', 'ratio', 'target'],
+        ['', 'quoin', 'redis-replicated', 'ratio'],
         ...loadsOf(figures).map((load) => [
-          ...[load, rateText(quoin[load]), rateText(redis[load]), ratioText(quoin[load], redis[load])],
-          load.startsWith('BullMQ') ? BULLMQ_TARGET.toFixed(2) : '',
+          load,
+          rateText(quoin[load]),
+          rateText(redis[load]),
+          ratioText(quoin[load], redis[load]),
         ]),
       ],
     },
     {
       title: 'Changes a second of one collection in a single node of Quoin, by its elements: medians',
       rows: [
-        ['', countText(FEW_ELEMENTS), countText(elements), 'ratio', 'target'],
+        ['', countText(FEW_ELEMENTS), countText(elements), 'ratio'],
         ...Object.keys(small).map((type) => [
-          ...[type, rateText(small[type]), rateText(large[type]), ratioText(large[type], small[type])],
-          SIZE_TARGET.toFixed(2),
+          type,
+          rateText(small[type]),
+          rateText(large[type]),
+          ratioText(large[type], small[type]),
         ]),
       ],
     },
@@ -63,8 +63,8 @@ export function compactTypeTable(figures: TypeFigures): Table {
   const [loads, types] = [loadsOf(figures), Object.keys(small)];
   return {
     title:
-      `Collections: commands a second on one key by ${CLIENTS} clients, and jobs a second, with the ratio to Redis (target for BullMQ: ${BULLMQ_TARGET}). ` +
-      `For each type, changes a second in a single node at ${countText(elements)} elements, with the ratio to the rate at ${FEW_ELEMENTS} (target: ${SIZE_TARGET})`,
+      `Collections: commands a second on one key by ${CLIENTS} clients, and jobs a second, with the ratio to Redis. ` +
+      `For each type, changes a second in a single node at ${countText(elements)} elements, with the ratio to the rate at ${FEW_ELEMENTS}`,
     rows: [
       ['', ...loads, ...types],
       [

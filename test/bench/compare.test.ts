@@ -257,7 +257,7 @@ describe('results', () => {
     expect(page.split('\n').length).toBeLessThanOrEqual(81);
   });
 
-  test('of collections show ratios beside their targets, and fit into docs/benchmarks.md', () => {
+  test('of collections show their ratios, and fit into docs/benchmarks.md', () => {
     const types = {
       elements: 1_000_000,
       quoin: { RPUSH: [20_000], 'BullMQ, 1 worker': [500, 600, 700] },
@@ -266,8 +266,8 @@ describe('results', () => {
       large: { hash: [18_000] },
     };
     const text = renderResults({ ...results, figures: { types } }, 'markdown');
-    expect(text).toContain('| BullMQ, 1 worker | 600 | 800 | 0.75 | 0.70 |');
-    expect(text).toContain('| hash | 20.0 k | 18.0 k | 0.90 | 0.80 |\n| list | 20.0 k | – | – | 0.80 |');
+    expect(text).toContain('| BullMQ, 1 worker | 600 | 800 | 0.75 |');
+    expect(text).toContain('| hash | 20.0 k | 18.0 k | 0.90 |\n| list | 20.0 k | – | – |');
     const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
     cpSync(RESULTS_DIRECTORY, directory, { recursive: true });
