@@ -24,14 +24,14 @@ export interface Element {
 
 export interface ElementPage {
   readonly elements: readonly Element[];
-  /** Undefined after the last page. */
+  /** The last page has no cursor. */
   readonly cursor: string | undefined;
 }
 
 export interface PageRequest {
   readonly type: CollectionType;
   readonly key: Buffer;
-  /** Undefined for the first page. */
+  /** The request for the first page has no cursor. */
   readonly cursor: string | undefined;
   readonly limit: number;
   /** Sorted sets and streams begin with their last element. The other types ignore it. */

@@ -28,7 +28,7 @@ export interface KeyChange {
 class Listing {
   readonly keys = new Set<string>();
   readonly skippedFolders = new Set<string>();
-  /** Undefined when the listing has reached the end. */
+  /** The position is undefined once the listing has reached the end. */
   position: ListPosition | undefined = {};
   lastKey = '';
   /** The number of keys that changes have added. */

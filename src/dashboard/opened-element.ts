@@ -50,9 +50,9 @@ async function completeEntry(collection: Collection, entry: ElementJson): Promis
 export class OpenedElement {
   readonly #collection: Collection;
   readonly #content: JsonBytes | undefined;
-  /** Undefined for a new element. */
+  /** A new element has no stored form yet. */
   readonly element: ElementJson | undefined;
-  /** The value or the member. Undefined when the page cannot edit it. */
+  /** The draft holds the value or the member, if the page can edit it. */
   readonly draft: Draft | undefined;
   /** What the user types besides: the name of a new field, a score, or the fields of a new stream entry. */
   readonly extra = signal('');

@@ -20,7 +20,7 @@ import { OpenedCollection } from './opened-collection.js';
 
 export interface StringContent {
   readonly is: 'string';
-  /** Undefined when the key does not exist yet. */
+  /** A key that does not exist yet has no stored value. */
   readonly stored: StoredValue | undefined;
   readonly draft: Draft;
 }

@@ -11,7 +11,7 @@ import type { Reply } from './reply.js';
 interface RecentReply {
   readonly reply: Reply;
   readonly sizeBytes: number;
-  /** Undefined until the next call of `expire`. */
+  /** The next call of `expire` sets this time. */
   expiresAtMs: number | undefined;
 }
 

@@ -51,7 +51,7 @@ export function joinChunks({ metadata, elements }: RecordGroup, { length }: Piec
 }
 
 export interface WrittenCollection {
-  /** False if the collection has no element left. */
+  /** A collection with no element left is not written. */
   readonly isWritten: boolean;
   /** Number of elements in the backup, including expired fields. */
   readonly foundCount: number;

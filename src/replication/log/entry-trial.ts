@@ -28,7 +28,7 @@ const STALLED = ErrorReply.of(
 );
 
 export interface QueuedCommand extends BucketCommand {
-  /** Undefined for a command of the node itself. */
+  /** A command that the node proposes itself has no request. */
   readonly request: PendingRequest | undefined;
   /** The memory that is reserved for the command, until it is applied or given back. */
   upkeep: BatchUpkeep | undefined;

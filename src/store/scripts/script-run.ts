@@ -73,7 +73,7 @@ export class ScriptRun implements ScriptHost {
   readonly #slot: number;
   readonly #level: number;
   readonly #node: ScriptNode | undefined;
-  /** Undefined at level 1, where scripts have no such limits. */
+  /** Scripts at level 1 have no such limits. */
   readonly #limits: SizeLimits | undefined;
   readonly messages: PublishedMessage[] = [];
   /** The latest command that the script has called, if it is of a higher level than the script's entry. */
