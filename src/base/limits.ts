@@ -272,6 +272,8 @@ export const LIMITS = {
   maxRingPositions: 16 * MIB,
   /** Buckets in one cluster. */
   maxBuckets: 1024,
+  /** `cluster.databases`. The rest of `maxBuckets` is left for buckets with names of their own. */
+  maxDatabases: 256,
   /** Longest bucket name. */
   maxBucketNameBytes: 64,
   /** Request bodies that the HTTP server receives at one time, all together; past it OVERLOADED. */

@@ -14,6 +14,7 @@ import type { NodeAddresses } from './protocol.js';
 export interface ClusterLayout {
   readonly name: string;
   readonly nodes: readonly NodeAddresses[];
+  readonly preset?: 'redis';
 }
 
 const FILE = 'cluster-layout.json';
@@ -52,9 +53,9 @@ export async function readLayout(directory: string): Promise<ClusterLayout | und
     throw diskError(error, 'read', path);
   }
   try {
-    const { format, name, nodes } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    const { format, name, nodes, preset } = JSON.parse(text) as Readonly<Record<string, unknown>>;
     if (format === FORMAT && typeof name === 'string' && Array.isArray(nodes) && nodes.every(isAddresses))
-      return { name, nodes };
+      return { name, nodes, ...(preset === 'redis' ? { preset } : {}) };
   } catch {
     // The error below covers this.
   }

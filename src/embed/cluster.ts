@@ -4,6 +4,7 @@
  * Invariant: a start that fails leaves nothing behind: no thread, no temporary directory.
  */
 import { tmpdir } from 'node:os';
+import { REDIS_DATABASES } from '../base/databases.js';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
@@ -47,6 +48,11 @@ export interface StartClusterOptions {
   readonly dir?: string;
   /** Ports of node i (from 0): RESP at basePort + i, HTTP at basePort + 1000 + i, gRPC at basePort + 2000 + i. Default: free ports. */
   readonly basePort?: number;
+  /**
+   * `redis`: databases 0 to 15 as in Redis, which are the buckets `default` and `db1` to `db15`, instead of the built-in buckets.
+   * Default: as the cluster in `dir` was made.
+   */
+  readonly preset?: 'redis';
   /**
    * Created when the cluster forms, in addition to `default`, `raft` (both raft, lmdb) and `quorum` (quorum, lmdb), unless they
    * describe these.
@@ -117,7 +123,8 @@ export class EmbeddedCluster implements Messaging {
  */
 export async function startCluster(options: StartClusterOptions = {}): Promise<EmbeddedCluster> {
   checkNames(options);
-  const { dir, basePort } = options;
+  checkPreset(options.preset);
+  const { dir, basePort, preset } = options;
   const stored = dir === undefined ? undefined : await readLayout(dir);
   if (dir !== undefined && stored !== undefined && hasFormed(dir, stored.nodes.length)) {
     checkAgainst(stored, options);
@@ -130,7 +137,7 @@ export async function startCluster(options: StartClusterOptions = {}): Promise<E
   for (let attempt = 1; ; attempt++) {
     const nodes = basePort === undefined ? await freeAddresses(count) : addressesFrom(basePort, count);
     try {
-      return await startOnce(options, { name, nodes });
+      return await startOnce(options, { name, nodes, ...(preset === undefined ? {} : { preset }) });
     } catch (error) {
       if (basePort !== undefined) throw addressesTaken(error, 'choose another basePort');
       const taken = error instanceof QuoinError && error.code === 'ADDRESS_IN_USE';
@@ -144,6 +151,7 @@ const OPTION_NAMES: Readonly<Record<keyof StartClusterOptions, true>> = {
   nodes: true,
   dir: true,
   basePort: true,
+  preset: true,
   buckets: true,
   security: true,
   readyTimeoutMs: true,
@@ -161,13 +169,23 @@ function checkNames(options: StartClusterOptions): void {
   }
 }
 
+function checkPreset(preset: unknown): void {
+  if (preset !== undefined && preset !== 'redis')
+    throw new QuoinError('CONFIG_INVALID', "startCluster: preset: must be 'redis', or left out");
+}
+
 function checkedCount(count: number): number {
   if (Number.isInteger(count) && count >= 1 && count <= MAX_NODES) return count;
   throw new QuoinError('CONFIG_INVALID', `startCluster: nodes must be a whole number from 1 to ${MAX_NODES}`);
 }
 
 /** A cluster that has formed keeps its nodes and their addresses, by which they know each other. */
-function checkAgainst(stored: ClusterLayout, { dir, nodes, basePort }: StartClusterOptions): void {
+function checkAgainst(stored: ClusterLayout, { dir, nodes, basePort, preset }: StartClusterOptions): void {
+  if (preset !== undefined && preset !== stored.preset)
+    throw new QuoinError(
+      'CONFIG_INVALID',
+      `startCluster: preset: the cluster in ${dir} was made without the preset ${preset}; use another dir`,
+    );
   const count = stored.nodes.length;
   if (nodes !== undefined && nodes !== count)
     throw new QuoinError(
@@ -197,7 +215,11 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
         {
           node: { id: `n${index + 1}`, dataDir: nodeDirectory(directory, index) },
           listen,
-          cluster: { name: layout.name, join: members },
+          cluster: {
+            name: layout.name,
+            join: members,
+            ...(layout.preset === 'redis' ? { databases: REDIS_DATABASES } : {}),
+          },
           ...(options.buckets === undefined ? {} : { buckets: options.buckets }),
           ...(options.security === undefined ? {} : { security: options.security }),
           ...(options.log === undefined ? {} : { log: options.log }),

@@ -62,6 +62,8 @@ export interface StartNodeOptions {
     readonly name?: string;
     readonly join?: readonly string[];
     readonly replicas?: number;
+    /** A new cluster gets this many numbered databases, as in Redis, instead of the built-in buckets. */
+    readonly databases?: number;
     readonly leaseReads?: boolean;
     readonly electionTimeout?: string;
     readonly leaderSilence?: string;

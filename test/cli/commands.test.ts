@@ -455,7 +455,7 @@ describe('before anything is started', () => {
   test('up refuses presets and keys that it does not know', async () => {
     const unknown = await quoin(['up', '--preset', 'xyzzy', '--dir', dir]);
     expectFailure(unknown, 2, 'USAGE');
-    expect(unknown.err).toContain('practical, memory, simple, mencius, chord');
+    expect(unknown.err).toContain('practical, memory, simple, mencius, chord, redis');
     const beyond = [
       '--base-port',
       '63000',

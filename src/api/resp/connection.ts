@@ -37,7 +37,8 @@ import { isForeignProtocol, queueCommand, refusalOfCall } from './admission.js';
 import { ClientWait } from './client-wait.js';
 import type { CommandEntry } from './command-entry.js';
 import { ANSWERED, PipelinedReply, runConnectionCommand } from './connection-command.js';
-import { transactionDiscarded, unknownCommand } from './messages.js';
+import { addDatabaseHint } from './database-hints.js';
+import { transactionDiscarded } from './messages.js';
 import { groupsSeenBy, isOfClusterTools } from './node-share.js';
 import { COMMAND, INCOMPLETE, MALFORMED, REFUSED, RequestParser } from './parser.js';
 import type { Postponed } from './pause.js';
@@ -193,10 +194,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       const name = parser.nameBytes.subarray(parser.nameStart, parser.nameEnd);
       // A web page has sent an HTTP request to this port.
       if (isForeignProtocol(name)) this.destroy();
-      else {
-        this.#server.missingCommands.note(name);
-        this.#reject(undefined, args, unknownCommand(name, args));
-      }
+      else this.#reject(undefined, args, server.missingCommands.reject(name, args));
       return;
     }
     session.lastCommand = entry;
@@ -220,6 +218,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       this.#reject(entry, args, levelTooLow(entry.data, server.node.level.inUse));
       return;
     }
+    if (session.failedSelect !== undefined) server.failedSelects.noteCommand(session, entry);
     if (session.transaction !== undefined && entry.inTransaction !== 'immediate') {
       this.#queue(session.transaction, entry, args);
       return;
@@ -325,6 +324,8 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
 
   /** Keeps a reply until it is written. */
   #hold(pending: PendingReply): void {
+    if (pending.reply instanceof ErrorReply && pending.numberedBucket !== undefined)
+      pending.reply = addDatabaseHint(pending.reply, pending.numberedBucket);
     const isFirst = this.#replies.hold(pending);
     // `flush` also continues with a command that waits for others.
     if ((isFirst || this.#behindOthers !== undefined) && !this.dirty) this.#loop.willFlush(this);
@@ -461,10 +462,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       if (entry.name === 'exec') {
         session.endTransaction();
         reply = transactionDiscarded(error);
-      }
+      } else if (entry.name === 'select') session.noteFailedSelect(args[0], error);
     }
     // Without the command, since a refused call does not count in its statistics.
-    this.#answerNow(undefined, args, reply, false);
+    this.#answerNow(undefined, args, reply, this.#closing);
   }
 
   #onDrain(): void {

@@ -1,12 +1,31 @@
 /**
- * Logs the commands that clients send and Quoin does not have, each once. Some packages swallow the error, and then do nothing
- * without a word.
+ * Rejects the commands that Quoin does not have, and logs each name once, because some packages swallow the error and then silently do
+ * nothing.
  */
 import type { Logger } from '../../base/logger.js';
+import type { ErrorReply } from '../../store/reply.js';
+import { notSupported, unknownCommand } from './messages.js';
 
 /** Names that are kept. The rest is probably no command at all. */
 const MAX_NAMES = 100;
-const NAME = /^[a-z][a-z0-9._-]{0,39}$/;
+const MAX_NAME_BYTES = 40;
+const NAME = /^[a-z][a-z0-9._-]*$/;
+
+/** The errors of commands that users of several databases expect. */
+const EXPLANATIONS: ReadonlyMap<string, ErrorReply> = new Map([
+  [
+    'move',
+    notSupported(
+      'MOVE is not supported: databases are buckets that may be on different nodes, so a key cannot move between them atomically; use DUMP, RESTORE in the other database, and DEL',
+    ),
+  ],
+  [
+    'swapdb',
+    notSupported(
+      'SWAPDB is not supported: databases are buckets that keep their numbers; let the clients SELECT the other database, or use RENAME within one',
+    ),
+  ],
+]);
 
 export class MissingCommands {
   readonly #logger: Logger;
@@ -16,14 +35,16 @@ export class MissingCommands {
     this.#logger = logger;
   }
 
-  note(word: Buffer): void {
-    if (this.#names.size >= MAX_NAMES) return;
-    const name = word.toString('latin1').toLowerCase();
-    if (!NAME.test(name) || this.#names.has(name)) return;
-    this.#names.add(name);
-    this.#logger.warn(
-      { command: name.toUpperCase() },
-      'a client has sent a command that Quoin does not have, and got an error',
-    );
+  /** Returns the error for a command that is not in the table. */
+  reject(word: Buffer, args: readonly Buffer[]): ErrorReply {
+    const name = word.length > MAX_NAME_BYTES ? '' : word.toString('latin1').toLowerCase();
+    if (this.#names.size < MAX_NAMES && NAME.test(name) && !this.#names.has(name)) {
+      this.#names.add(name);
+      this.#logger.warn(
+        { command: name.toUpperCase() },
+        'a client has sent a command that Quoin does not have, and got an error',
+      );
+    }
+    return EXPLANATIONS.get(name) ?? unknownCommand(word, args);
   }
 }

@@ -38,6 +38,8 @@ export class PendingReply implements Completion {
   startedAtMs: number;
   readonly sizeBytes: number;
   readonly isWrite: boolean;
+  /** The connection's bucket when the request was read, if it was selected by its number. */
+  readonly numberedBucket: BucketDescription | undefined;
   next: PendingReply | undefined = undefined;
   done = false;
   reply: Reply = null;
@@ -62,6 +64,7 @@ export class PendingReply implements Completion {
     this.startedAtMs = startedAtMs;
     this.sizeBytes = sizeBytes;
     this.isWrite = isWrite;
+    this.numberedBucket = owner.session.isSelectedByNumber ? owner.session.bucket : undefined;
     this.protocol = owner.session.protocol;
     this.silent = owner.session.silent;
   }

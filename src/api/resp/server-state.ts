@@ -13,6 +13,7 @@ import { type AccessControl, USERS_UNKNOWN } from '../access/access-control.js';
 import type { ConnectionPlaces } from '../connection-places.js';
 import type { CommandEntry } from './command-entry.js';
 import type { CommandTable } from './command-table.js';
+import { FailedSelectLog } from './database-hints.js';
 import { InputBudget } from './input-budget.js';
 import { LatencyMonitor } from './latency.js';
 import { MissingCommands } from './missing-commands.js';
@@ -52,6 +53,7 @@ export class ServerState {
   readonly rate = new Rate();
   readonly pause = new CommandPause();
   readonly missingCommands: MissingCommands;
+  readonly failedSelects: FailedSelectLog;
   readonly traffic: ServerTraffic;
   readonly tracking: Tracking;
   /** Connected clients by their ids. */
@@ -90,6 +92,7 @@ export class ServerState {
     logger: Logger = SILENT_LOGGER,
   ) {
     this.missingCommands = new MissingCommands(logger);
+    this.failedSelects = new FailedSelectLog(logger);
     this.node = node;
     this.traffic = node.traffic.resp;
     this.tracking = new Tracking(node, access);

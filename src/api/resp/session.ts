@@ -1,9 +1,10 @@
 /**
  * The state of one client: its settings and its history. Commands get it, and use the connection through `link`.
  */
+import { LIMITS } from '../../base/limits.js';
 import type { QuorumChoice, ReadConsistency } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
-import type { PushReply, Reply } from '../../store/reply.js';
+import type { ErrorReply, PushReply, Reply } from '../../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../../store/types.js';
 import type { AccessControl, Account } from '../access/access-control.js';
 import type { ConnectionEnds } from '../connection-places.js';
@@ -98,6 +99,10 @@ export class ClientSession {
   libraryVersion = '';
   protocol: ProtocolVersion = 2;
   bucket: BucketDescription;
+  /** SELECT has chosen the bucket by its number (`database-hints.ts`). */
+  isSelectedByNumber = false;
+  /** The argument of the last SELECT if it has failed, until the client writes. */
+  failedSelect: string | undefined = undefined;
   readConsistency: ReadConsistency = 'linearizable';
   /** Its r and w for eventual buckets (CLIENT QUORUM); undefined: those of each bucket. */
   quorum: QuorumChoice | undefined = undefined;
@@ -178,6 +183,17 @@ export class ClientSession {
     if (this.clusterToolCommands === this.commandsProcessed) this.looksNodeByNode = true;
   }
 
+  /**
+   * Some clients ignore the error of SELECT, and go on in the wrong database. If the node is only starting, the connection is closed, so that
+   * they connect and select again.
+   */
+  noteFailedSelect(argument: Buffer | undefined, error: ErrorReply): void {
+    const requested = argument?.toString('utf8', 0, LIMITS.maxBucketNameBytes);
+    if (requested === String(this.bucket.id) || requested === this.bucket.name) return;
+    this.failedSelect = requested;
+    if (error.code === 'STARTING') this.link.closeAfterReply();
+  }
+
   endTracking(): void {
     this.tracking?.end();
     this.tracking = undefined;
@@ -196,6 +212,8 @@ export class ClientSession {
     this.name = '';
     this.protocol = 2;
     this.bucket = bucket;
+    this.isSelectedByNumber = false;
+    this.failedSelect = undefined;
     this.readConsistency = 'linearizable';
     this.quorum = undefined;
     this.replyMode = 'on';

@@ -3,6 +3,7 @@
  * strings from a pipe are written while it is read. If it turns out to be damaged, the error says how many keys were written.
  */
 import { stat } from 'node:fs/promises';
+import { isNumberedDatabase } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
 import type { ClusterClient } from '../../client/cluster-client.js';
 import type { Commands } from '../../client/commands.js';
@@ -156,12 +157,17 @@ class Restore {
   async #beginRun(head: BackupHead): Promise<void> {
     const { client, commands, replaces, isQuiet, warn } = this.#options;
     const { moment = 0 } = this.#part;
-    const targets = await prepareTargets(this.#findWanted(head), {
+    const wanted = this.#findWanted(head);
+    const emptyDatabases = (this.#options.buckets === undefined ? head.buckets : [])
+      .filter((bucket) => isNumberedDatabase(bucket) && !wanted.some(({ name }) => name === bucket.name))
+      .map((bucket) => ({ bucket, name: bucket.name }));
+    const targets = await prepareTargets(wanted, {
       client,
       commands,
       mark: moment === 0 ? head.id : `${head.id}/${moment}`,
       replaces,
       keys: this.#keys,
+      emptyDatabases,
       warn,
     });
     this.#amounts = new Amounts(this.#io, isQuiet, 'restoring');

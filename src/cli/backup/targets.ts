@@ -5,13 +5,14 @@
  * restore, and distinguishes a partial restore from other data.
  */
 import { QuoinError } from '../../base/errors.js';
-import { asList, asObject } from '../../base/json-values.js';
+import { asList, asObject, type JsonObject } from '../../base/json-values.js';
 import { elementsIdOf, slotPrefix } from '../../base/key-places.js';
 import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
 import type { ClusterClient } from '../../client/cluster-client.js';
 import type { Commands } from '../../client/commands.js';
 import { type CollectionId, collectionPrefix, leftOverKey } from '../../store/collections/element-keys.js';
 import type { BucketDescription } from '../../store/types.js';
+import { describeChangedNumber, type NamedBucket, planDatabases } from './databases.js';
 import { findPolicyDifferences, toNewBucket } from './policies.js';
 
 export interface Target {
@@ -86,12 +87,9 @@ export interface TargetsOptions {
   readonly replaces: boolean;
   /** Number of keys in the backup by bucket id, if they were counted. */
   readonly keys: ReadonlyMap<number, number> | undefined;
+  /** Numbered databases of the backup without keys. They are created if their numbers are free. */
+  readonly emptyDatabases: readonly NamedBucket[];
   readonly warn: (text: string) => void;
-}
-
-interface Wanted {
-  readonly bucket: BucketDescription;
-  readonly name: string;
 }
 
 type State = 'missing' | 'empty' | 'begun' | 'full';
@@ -105,12 +103,13 @@ async function stateOf(name: string, exists: boolean, { commands, mark }: Target
 
 /** Checks that all buckets can be restored before it changes any. Returns the targets by the bucket ids of the backup. */
 export async function prepareTargets(
-  wanted: readonly Wanted[],
+  wanted: readonly NamedBucket[],
   options: TargetsOptions,
 ): Promise<ReadonlyMap<number, Target>> {
   const { client, commands, mark, replaces, warn } = options;
+  const { buckets, nextId } = await client.request('GET', '/v1/buckets');
   const present = new Map(
-    asList((await client.request('GET', '/v1/buckets')).buckets)
+    asList(buckets)
       .map(asObject)
       .map((bucket) => [String(bucket.name), bucket]),
   );
@@ -129,6 +128,14 @@ export async function prepareTargets(
     );
   const groups = asList(client.map.groups).map(asObject);
   const groupSize = Math.max(1, ...groups.map(({ id, members }) => (id === 0 ? 0 : asList(members).length)));
+  const create = ({ bucket, name }: NamedBucket): Promise<JsonObject> =>
+    client.request('POST', '/v1/buckets', toNewBucket(bucket, name, groupSize));
+  const names = new Set(present.keys());
+  const created = new Map<string, JsonObject>();
+  // Nodes of earlier versions do not report the next id.
+  if (typeof nextId === 'number')
+    for (const planned of planDatabases([...wanted, ...options.emptyDatabases], names, nextId))
+      created.set(planned.name, await create(planned));
   const targets = new Map<number, Target>();
   for (const { bucket, name } of wanted) {
     const existing = present.get(name);
@@ -137,8 +144,9 @@ export async function prepareTargets(
       warn(
         `bucket '${name}' keeps its policy, which 'quoin bucket update' changes: ${differences.join('; ')}`,
       );
-    const found =
-      existing ?? (await client.request('POST', '/v1/buckets', toNewBucket(bucket, name, groupSize)));
+    const found = existing ?? created.get(name) ?? (await create({ bucket, name }));
+    const changedNumber = describeChangedNumber({ bucket, name }, Number(found.id), names);
+    if (changedNumber !== undefined) warn(changedNumber);
     const target = {
       from: bucket,
       name,

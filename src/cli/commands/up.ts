@@ -20,6 +20,7 @@ Examples:
   $ quoin up --nodes 5 --dir /tmp/five --base-port 17001
   $ quoin up --nodes 2 --log-nodes 1
   $ quoin up --tls
+  $ quoin up --preset redis
   $ quoin up --preset simple
   $ quoin up --preset memory --coordinators 4
   $ quoin up --ephemeral --base-port 17001 --json

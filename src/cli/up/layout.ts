@@ -338,7 +338,7 @@ function configurationText(node: NodeLayout, roster: Roster): string {
       ...securityOf(node, roster),
       log: { format: 'json' },
     });
-  const { buckets, topology } = presetNamed(roster.preset);
+  const { buckets, topology, databases } = presetNamed(roster.preset);
   return stringify({
     node: {
       id: node.id,
@@ -348,7 +348,8 @@ function configurationText(node: NodeLayout, roster: Roster): string {
     },
     listen: { resp: node.resp, http: node.http, grpc: node.grpc },
     advertise: HOST,
-    cluster: { ...(topology === undefined ? {} : { topology }), join: contactsOf(node, roster) },
+    // `stringify` leaves out the keys that are undefined.
+    cluster: { topology, databases, join: contactsOf(node, roster) },
     buckets,
     ...securityOf(node, roster),
     log: { format: 'json' },

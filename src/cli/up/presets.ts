@@ -1,4 +1,5 @@
 /** The kinds of local clusters: the number of nodes with each role, and the replication and engine of their buckets. */
+import { REDIS_DATABASES } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
 import { DEFAULT_ENGINE } from '../../engine/engines.js';
 import { nearest } from '../../server/configuration/index.js';
@@ -9,12 +10,14 @@ export interface Preset {
   readonly nodes: number;
   /** The topology is `static`. */
   readonly isSharded?: boolean;
-  /** The cluster also has one bucket of each replication that is not listed here. */
+  /** Without `databases`, the cluster also has one bucket of each replication that is not listed here. */
   readonly buckets: readonly object[];
   readonly coordinators: number;
   readonly proxy: boolean;
   /** Absent: `managed`. */
   readonly topology?: TopologyName;
+  /** As `cluster.databases`. */
+  readonly databases?: number;
 }
 
 export const PRESETS: Readonly<Record<string, Preset>> = {
@@ -64,6 +67,14 @@ export const PRESETS: Readonly<Record<string, Preset>> = {
     coordinators: 0,
     proxy: false,
     topology: 'chord',
+  },
+  redis: {
+    summary: 'Raft, with databases 0 to 15 as in Redis',
+    nodes: 3,
+    buckets: [],
+    coordinators: 0,
+    proxy: false,
+    databases: REDIS_DATABASES,
   },
 };
 

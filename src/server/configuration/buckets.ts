@@ -5,6 +5,7 @@
  * Invariant: `cluster/bucket-policy.ts` decides whether a bucket is valid, here as in group 0. This file only reports the problem
  * earlier, with the line of the file.
  */
+import { formatDatabaseName } from '../../base/databases.js';
 import { invariant, QuoinError } from '../../base/errors.js';
 import { bucketFrom, isRefusal } from '../../cluster/bucket-policy.js';
 import type { BucketChanges, BucketSpecification } from '../../cluster/map.js';
@@ -49,20 +50,31 @@ export function parseBucketChanges(value: unknown): BucketChanges {
 
 /**
  * Returns the buckets of the first cluster map: first those that every cluster has, which the file may describe differently, then
- * the file's others. `engine` is the engine of the buckets that the file does not describe.
+ * the file's others. `engine` is the engine of the buckets that the file does not describe. With `databases`, that many numbered
+ * databases replace the built-in buckets, and have the policy of `default` unless the file describes them.
  */
 export function initialBuckets(
   documents: readonly BucketDocument[],
   engine: EngineKind,
   topology: TopologyName,
+  databases?: number,
 ): BucketSpecification[] {
-  const described = documents.map(withKeys).map(specificationFrom).map(withAcks);
-  const inFile = ({ name }: BucketSpecification): BucketSpecification | undefined =>
+  const databaseNames = Array.from({ length: databases ?? 1 }, (_, index) => formatDatabaseName(index));
+  const described = documents
+    .map((bucket) => withKeys(bucket, databaseNames))
+    .map(specificationFrom)
+    .map(withAcks);
+  const inFile = ({ name }: { readonly name: string }): BucketSpecification | undefined =>
     described.find((bucket) => bucket.name === name);
   const first = FIRST_BUCKETS.map((bucket) => {
     const ofTopology = bucket.name === 'default' ? DEFAULT_BUCKETS[topology] : undefined;
     return inFile(bucket) ?? { ...(ofTopology ?? bucket), engine };
   });
+  if (databases !== undefined)
+    return [
+      ...databaseNames.map((name) => inFile({ name }) ?? { ...first[0]!, name }),
+      ...described.filter(({ name }) => !databaseNames.includes(name)),
+    ];
   const standing = STANDING_BUCKETS.flatMap((bucket): BucketSpecification[] => {
     const own = inFile(bucket);
     if (own === undefined) return [{ ...bucket, engine }];
@@ -79,9 +91,9 @@ function withAcks(bucket: BucketSpecification): BucketSpecification {
   return bucket.replication === 'primary' ? { ...bucket, primary: bucket.primary ?? { acks: 1 } } : bucket;
 }
 
-/** New connections use `default`: unless the file says otherwise, transactions there may be about any keys. */
-function withKeys(bucket: BucketDocument): BucketDocument {
-  const isUsual = bucket.name === 'default' && bucket.replication === 'raft';
+/** Redis clients use `default` and the numbered databases, so transactions there may use any keys unless the file says otherwise. */
+function withKeys(bucket: BucketDocument, databaseNames: readonly string[]): BucketDocument {
+  const isUsual = databaseNames.includes(bucket.name) && bucket.replication === 'raft';
   return { ...bucket, keys: bucket.keys ?? (isUsual ? 'together' : 'spread') };
 }
 

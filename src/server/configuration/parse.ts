@@ -6,6 +6,7 @@
 
 import { formatAddress, isLoopbackHost, isWildcardHost, parseAddress } from '../../base/address.js';
 import { invariant, QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import { DEFAULT_ENGINE, ENGINE_CHOICE, type EngineKind, isEngine } from '../../engine/engines.js';
 import type { TlsConfiguration } from '../../security/node-tls.js';
 import { holdsReplication, isTopology } from '../../topology/names.js';
@@ -112,6 +113,7 @@ function fromDocument(
       ...(topology === 'static' ? { shards: cluster.shards, shardsFile: fileName } : {}),
       replicas: cluster.replicas,
       placement: topology === 'chord' ? 'ring' : placement,
+      ...(cluster.databases === undefined ? {} : { databases: cluster.databases }),
       leaseReads: cluster.leaseReads,
       ...leaderTimeouts(cluster),
       heartbeatIntervalMs: cluster.heartbeatInterval,
@@ -139,7 +141,7 @@ function fromDocument(
       repairIntervalMs: quorum.repairInterval,
       repairBytesPerSecond: quorum.repairRate,
     },
-    buckets: initialBuckets(document.buckets, engineNamed(engine), topology),
+    buckets: initialBuckets(document.buckets, engineNamed(engine), topology, cluster.databases),
     limits: limitsFrom(limits),
     log: document.log,
     ...(document.slack === undefined ? {} : { slack: slackFrom(document.slack) }),
@@ -264,9 +266,19 @@ function brokenOnRing({ cluster, node, buckets }: ConfigurationDocument): Compla
   return complaints;
 }
 
+function checkDatabases({ cluster, buckets }: NodeConfiguration): Complaint[] {
+  if (cluster.databases === undefined) return [];
+  const path = ['cluster', 'databases'];
+  if (cluster.topology !== 'managed')
+    return [{ path, message: `needs the topology managed; ${cluster.topology} cannot keep keys together` }];
+  if (buckets.length > LIMITS.maxBuckets)
+    return [{ path, message: `makes more than ${LIMITS.maxBuckets} buckets together with those listed` }];
+  return [];
+}
+
 /** Checks the rules that involve more than one key. */
 function brokenRelations(document: ConfigurationDocument, configuration: NodeConfiguration): Complaint[] {
-  const complaints = brokenOnRing(document);
+  const complaints = [...brokenOnRing(document), ...checkDatabases(configuration)];
   const { cluster, listen } = configuration;
   const { heartbeatIntervalMs, electionTimeoutMs, leaderSilenceMs } = cluster;
   if (heartbeatIntervalMs * LEAST_HEARTBEATS > electionTimeoutMs)

@@ -325,6 +325,7 @@ export const configurationSchema = z.strictObject({
       shards: z.array(shardSchema, { error: () => 'must be a list of shards' }).default([]),
       replicas: integer(1, 16).default(3),
       placement: oneOf(PLACEMENT_NAMES).default('balanced'),
+      databases: integer(1, LIMITS.maxDatabases).optional(),
       leaseReads: onOrOff.default(false),
       electionTimeout: duration({ minMs: 50, maxMs: 60_000 }).optional(),
       leaderSilence: duration({ minMs: 50, maxMs: 60_000 }).optional(),

@@ -103,6 +103,8 @@ export interface NodeConfiguration {
     /** Copies of each group's data. A cluster with fewer nodes has one copy on each. */
     readonly replicas: number;
     readonly placement: PlacementName;
+    /** The cluster forms with this many numbered databases instead of the built-in buckets. `buckets` includes them. */
+    readonly databases?: number;
     /** Answer linearizable reads under the leader's lease instead of asking the followers. */
     readonly leaseReads: boolean;
     readonly electionTimeoutMs: number;

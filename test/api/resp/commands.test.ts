@@ -189,7 +189,9 @@ describe('SELECT', () => {
       );
     }
     for (const index of ['1', '4'])
-      expect(await client.command('SELECT', index)).toEqual(error('ERR DB index is out of range'));
+      expect(await client.command('SELECT', index)).toMatchObject({
+        message: expect.stringMatching(/^ERR DB index is out of range/),
+      });
     expect(await client.command('CONFIG', 'GET', 'databases')).toEqual(['databases', '4']);
     const keyspace = (await client.command('INFO', 'keyspace')) as string;
     expect(keyspace.match(/^quoin_bucket\d+:name=\w+/gm)).toEqual([
@@ -211,7 +213,7 @@ describe('SELECT', () => {
     expect(await client.command('GET', 'a')).toBe('default');
     expect(await client.command('SELECT', 'sessions')).toBe('OK');
     expect(await client.command('GET', 'a')).toBe('session');
-    expect(await client.command('SELECT', '2')).toEqual(error('ERR DB index is out of range'));
+    expect(await client.command('SELECT', '16')).toEqual(error('ERR DB index is out of range'));
     expect(await client.command('SELECT', '-1')).toEqual(error('ERR DB index is out of range'));
     expect(await client.command('SELECT', 'nosuch')).toEqual(error("ERR no such bucket 'nosuch'"));
     expect(await client.command('GET', 'a')).toBe('session');

@@ -12,7 +12,7 @@ import { ANY_USER } from '../../access/needs.js';
 import { bucketNamed } from '../../gateway.js';
 import { jsonObject } from '../json.js';
 import { json, jsonAnswer, type Route } from '../route.js';
-import { listOf, named, objectOf } from '../schemas.js';
+import { about, COUNT, listOf, named, objectOf } from '../schemas.js';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -60,8 +60,19 @@ export const listBuckets: Route = {
   needs: ANY_USER,
   tag: 'Buckets',
   summary: 'List buckets',
-  answers: { 200: jsonAnswer('All buckets.', objectOf({ buckets: listOf(named('Bucket')) })) },
-  handle: ({ gateway }) => ({ buckets: (gateway.node.map()?.buckets ?? []).map(bucketJson) }),
+  answers: {
+    200: jsonAnswer(
+      'All buckets.',
+      objectOf({
+        buckets: listOf(named('Bucket')),
+        nextId: about(COUNT, 'The id of the next bucket that is created.'),
+      }),
+    ),
+  },
+  handle({ gateway }) {
+    const { buckets = [], nextBucketId = 0 } = gateway.node.map() ?? {};
+    return { buckets: buckets.map(bucketJson), nextId: nextBucketId };
+  },
 };
 
 export const createBucket: Route = {

@@ -1,14 +1,28 @@
 /** SELECT bucket: its id, which no other bucket ever gets, or its name. */
 import { ErrorReply, OK } from '../../../store/reply.js';
+import type { BucketDescription } from '../../../store/types.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
-import { invalidArgument } from '../messages.js';
+import { describeMissingDatabase } from '../database-hints.js';
+import type { ServerState } from '../server-state.js';
 import { integer } from '../words.js';
+
+function findBucket(wanted: number | string, server: ServerState): BucketDescription | ErrorReply {
+  const { node } = server;
+  const bucket = typeof wanted === 'number' ? node.bucketById(wanted) : node.bucketByName(wanted);
+  if (bucket !== undefined) return bucket;
+  // A node that is starting may not know the bucket yet.
+  const starting = server.serving ? undefined : server.checkStarting();
+  if (starting !== undefined) return starting;
+  return typeof wanted === 'number'
+    ? describeMissingDatabase(wanted, node.map()?.buckets ?? [])
+    : ErrorReply.of('UNKNOWN_BUCKET', `no such bucket '${wanted.slice(0, 128)}'`);
+}
 
 export const select: ConnectionCommand = {
   ...KEYLESS,
   name: 'select',
   arity: 2,
-  flags: ['fast', 'stale'],
+  flags: ['loading', 'fast', 'stale'],
   category: 'connection',
   since: '1.0.0',
   summary: 'Chooses the bucket that later commands use, by its id or its name.',
@@ -16,19 +30,15 @@ export const select: ConnectionCommand = {
   complexity: 'O(1)',
   inTransaction: 'refused',
   run(client, args, server) {
-    const { node } = server;
     const id = integer(args[0]);
-    if (id !== undefined) {
-      const bucket = node.bucketById(id);
-      if (bucket === undefined) return invalidArgument('DB index is out of range');
-      client.bucket = bucket;
-      return OK;
+    const found = findBucket(id ?? args[0]!.toString('utf8'), server);
+    if (found instanceof ErrorReply) {
+      client.noteFailedSelect(args[0], found);
+      return found;
     }
-    const name = args[0]!.toString('utf8');
-    const bucket = node.bucketByName(name);
-    if (bucket === undefined)
-      return ErrorReply.of('UNKNOWN_BUCKET', `no such bucket '${name.slice(0, 128)}'`);
-    client.bucket = bucket;
+    client.bucket = found;
+    client.isSelectedByNumber = id !== undefined;
+    client.failedSelect = undefined;
     return OK;
   },
 };
