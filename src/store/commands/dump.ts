@@ -1,6 +1,9 @@
 /** DUMP key */
+
+import { levelOf } from '../../base/levels.js';
 import type { CommandDefinition } from '../command.js';
-import { dumpOf } from '../dump/dump.js';
+import { encodeDump, FULL_DUMPS_LEVEL, shiftFieldExpiries } from '../dump/dump.js';
+import { loadValue } from '../dump/stored-values.js';
 import { ONE_KEY } from '../shapes.js';
 
 export const dump: CommandDefinition = {
@@ -17,5 +20,13 @@ export const dump: CommandDefinition = {
   isWrite: false,
   inEventualBuckets: 'read',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
-  execute: ({ keyspace }, args) => dumpOf(keyspace, args[0]!) ?? null,
+  onOtherClock: (args, aheadMs) => ({
+    definition: dump,
+    args,
+    restore: (reply) => (Buffer.isBuffer(reply) ? shiftFieldExpiries(reply, -aheadMs) : reply),
+  }),
+  execute(context, args) {
+    const value = loadValue(context.keyspace, args[0]!, levelOf(context) >= FULL_DUMPS_LEVEL);
+    return value === undefined ? null : encodeDump(value);
+  },
 };

@@ -1,7 +1,13 @@
 /** RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]; the last two change nothing. */
+
+import { levelOf } from '../../base/levels.js';
 import { isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
+import { refusalOfNames } from '../collections/collection.js';
 import type { CommandDefinition } from '../command.js';
-import { checkDump, estimateDump, readDump, restoreValue } from '../dump/dump.js';
+import { decodeDump, FULL_DUMPS_LEVEL, shiftFieldExpiries } from '../dump/dump.js';
+import { estimateDump } from '../dump/dump-estimate.js';
+import { storeValue } from '../dump/stored-values.js';
+import { listNames } from '../dump/value-codec.js';
 import { expiryFrom, expiryOnOtherClock, PX, PXAT } from '../expiry.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -56,15 +62,19 @@ export const restore: CommandDefinition = {
     return options instanceof ErrorReply ? options : undefined;
   },
   onOtherClock(args, aheadMs) {
+    if (args.length < 3) return undefined;
     const options = parse(args);
     const at =
       options instanceof ErrorReply || !options.isAbsolute
         ? undefined
         : expiryOnOtherClock(args[1]!, PXAT, aheadMs);
-    return at && { definition: restore, args: [args[0]!, at, ...args.slice(2)] };
+    const dump = shiftFieldExpiries(args[2]!, aheadMs);
+    if (at === undefined && dump === args[2]) return undefined;
+    return { definition: restore, args: [args[0]!, at ?? args[1]!, dump, ...args.slice(3)] };
   },
   estimateElements: (sizes, args) => sizes.store(args[0], estimateDump(args[2]!)),
-  execute({ keyspace, nowMs }, args) {
+  execute(context, args) {
+    const { keyspace, nowMs } = context;
     const [key, ttl, dump] = args as readonly [Buffer, Buffer, Buffer];
     const options = parse(args);
     if (options instanceof ErrorReply) return options;
@@ -74,13 +84,13 @@ export const restore: CommandDefinition = {
     if (time < 0) return NEGATIVE_TTL;
     const at = time === 0 ? 0 : expiryFrom(ttl, options.isAbsolute ? PXAT : PX, nowMs, false, 'restore');
     if (at instanceof ErrorReply) return at;
-    const error = checkDump(dump);
-    if (error !== undefined) return error;
-    const value = readDump(dump);
+    const value = decodeDump(dump, levelOf(context));
     if (value instanceof ErrorReply) return value;
+    const tooLong = levelOf(context) >= FULL_DUMPS_LEVEL ? refusalOfNames(listNames(value)) : undefined;
+    if (tooLong !== undefined) return tooLong;
     keyspace.remove(key);
     // As in Redis, what has expired is not stored.
-    if (at === 0 || at > nowMs) restoreValue(keyspace, key, value, at);
+    if (at === 0 || at > nowMs) storeValue(context, key, value, at);
     return OK;
   },
 };

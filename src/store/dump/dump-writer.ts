@@ -1,6 +1,6 @@
 /** Writes the lengths, strings and compact lists of Redis's dumps (RDB); `dump-reader.ts` reads them. */
 import { ByteWriter } from '../../base/bytes.js';
-import { backLengthBytes, LISTPACK_HEADER_BYTES } from './dump-reader.js';
+import { backLengthBytes, LISTPACK_HEADER_BYTES, UNKNOWN_COUNT } from './compact-lists.js';
 
 export function writeLength(writer: ByteWriter, length: number): void {
   if (length < 0x40) writer.u8(length);
@@ -50,7 +50,7 @@ function writeListpackItem(writer: ByteWriter, item: Buffer | bigint): void {
   }
 }
 
-export function listpackOf(items: readonly (Buffer | bigint)[]): Buffer {
+export function encodeListpack(items: readonly (Buffer | bigint)[]): Buffer {
   const writer = new ByteWriter(1024);
   writer.raw(Buffer.alloc(LISTPACK_HEADER_BYTES));
   for (const item of items) {
@@ -65,7 +65,6 @@ export function listpackOf(items: readonly (Buffer | bigint)[]): Buffer {
   writer.u8(0xff);
   const listpack = writer.take();
   listpack.writeUInt32LE(listpack.length);
-  // The greatest count means that there are too many items to count here.
-  listpack.writeUInt16LE(Math.min(items.length, 0xffff), 4);
+  listpack.writeUInt16LE(Math.min(items.length, UNKNOWN_COUNT), 4);
   return listpack;
 }

@@ -1,24 +1,27 @@
 /**
  * A stream in a dump of Redis. Numbers have the form of lengths, unless they are times (8 bytes) or ids of pending entries (16 bytes).
  *
- *   stream   = count | (base id | listpack)* | length | last id | first id² | greatest deleted id² | entries added² | count | group*
+ *   stream   = count | (base id | listpack)* | length | last id | first id² | greatest deleted id² | entries added² | count | group* | idempotency⁴
  *   listpack = live entries | deleted entries | count | common field* | 0 | entry*
  *   entry    = flags | both halves of the id, less those of the base | value* or (count | (field | value)*) | number of items before
- *   group    = name | last delivered id | entries read² | count | (id | delivered at | deliveries)* | count | consumer*
+ *   group    = name | last delivered id | entries read² | count | (id | delivered at | deliveries)* | count | consumer* | count⁵ | id*⁵
  *   consumer = name | seen at | active at³ | count | id*
+ *   idempotency = duration | capacity | count | (producer | count | (name | id)*)* | ids added | duplicates
  *
- * ² from edition 2 (Redis 7.0), which is written here; ³ from edition 3 (Redis 7.2).
+ * ² from edition 2 (Redis 7.0), which is written here; ³ from edition 3 (Redis 7.2); ⁴ from edition 4 (Redis 8.6); ⁵ from edition 5 (Redis 8.8).
+ *
+ * Quoin has neither XADD IDMP nor XNACK. So the idempotency records are skipped, and the pending entries that XNACK has released, which
+ * edition 5 lists last, go to a consumer with an empty name. XPENDING of Redis shows the same name for them.
  */
 import { type ByteWriter, DecodeError } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { parseInteger } from '../arguments.js';
+import { EMPTY, parseInteger } from '../arguments.js';
 import { Refusal } from '../collections/refusal.js';
-import type { Stream, StreamEntry } from '../collections/stream.js';
-import { type PendingEntry, type StreamGroup, UNKNOWN } from '../collections/stream-group.js';
+import type { StreamEntry } from '../collections/stream.js';
+import { type PendingEntry, UNKNOWN } from '../collections/stream-group.js';
 import {
   idBytes,
   idIn,
-  MAX_ID,
   msOf,
   STREAM_ID_BYTES,
   type StreamId,
@@ -26,8 +29,9 @@ import {
   streamId,
 } from '../collections/stream-id.js';
 import { ErrorReply } from '../reply.js';
-import { type DumpReader, listpackIn } from './dump-reader.js';
-import { listpackOf, writeInt64, writeLength, writeLong, writeStrings } from './dump-writer.js';
+import { decodeListpack } from './compact-lists.js';
+import type { DumpReader } from './dump-reader.js';
+import { encodeListpack, writeInt64, writeLength, writeLong, writeStrings } from './dump-writer.js';
 
 /** Entries in each listpack that is written. */
 const BLOCK_ENTRIES = 100;
@@ -56,38 +60,38 @@ function writeBlock(writer: ByteWriter, entries: readonly StreamEntry[]): void {
     ...fields,
     BigInt(fields.length + 4),
   ]);
-  writeStrings(writer, [idBytes(base), listpackOf([BigInt(entries.length), 0n, 0n, 0n, ...items])]);
+  writeStrings(writer, [idBytes(base), encodeListpack([BigInt(entries.length), 0n, 0n, 0n, ...items])]);
 }
 
-function writeGroup(writer: ByteWriter, group: StreamGroup): void {
+function writeGroup(writer: ByteWriter, group: DumpedGroup): void {
   writeStrings(writer, [group.name]);
   writeId(writer, group.lastId);
   writeLong(writer, group.entriesRead);
-  writeLength(writer, group.pendingCount());
-  for (const { id, deliveredAtMs, deliveries } of group.pendingRange(0n, MAX_ID, Infinity)) {
+  writeLength(writer, group.pending.length);
+  for (const { id, deliveredAtMs, deliveries } of group.pending) {
     writer.raw(idBytes(id));
     writeInt64(writer, BigInt(deliveredAtMs));
     writeLong(writer, deliveries);
   }
-  writeLength(writer, group.consumerCount);
-  for (const consumer of group.consumers()) {
+  writeLength(writer, group.consumers.length);
+  for (const consumer of group.consumers) {
     writeStrings(writer, [consumer.name]);
     writeInt64(writer, BigInt(consumer.seenAtMs));
-    writeLength(writer, group.pendingCount(consumer));
-    for (const { id } of group.pendingRange(0n, MAX_ID, Infinity, { consumer })) writer.raw(idBytes(id));
+    writeLength(writer, consumer.pending.length);
+    for (const { id } of consumer.pending) writer.raw(idBytes(id));
   }
 }
 
-export function writeStream(writer: ByteWriter, stream: Stream): void {
-  const entries = stream.range(0n, MAX_ID, Infinity);
+export function writeStream(writer: ByteWriter, stream: DumpedStream): void {
+  const { entries } = stream;
   writeLength(writer, Math.ceil(entries.length / BLOCK_ENTRIES));
   for (let at = 0; at < entries.length; at += BLOCK_ENTRIES)
     writeBlock(writer, entries.slice(at, at + BLOCK_ENTRIES));
   writeLength(writer, entries.length);
   for (const id of [stream.lastId, stream.firstId, stream.maxDeletedId]) writeId(writer, id);
   writeLong(writer, stream.entriesAdded);
-  writeLength(writer, stream.groupCount);
-  for (const group of stream.groups()) writeGroup(writer, group);
+  writeLength(writer, stream.groups.length);
+  for (const group of stream.groups) writeGroup(writer, group);
 }
 
 type Delivery = Omit<PendingEntry, 'owner'>;
@@ -102,11 +106,14 @@ interface DumpedGroup {
   readonly name: Buffer;
   readonly lastId: StreamId;
   readonly entriesRead: bigint;
+  /** The pending entries of all consumers. */
+  readonly pending: readonly Delivery[];
   readonly consumers: readonly DumpedConsumer[];
 }
 
 export interface DumpedStream {
   readonly entries: readonly StreamEntry[];
+  readonly firstId: StreamId;
   readonly lastId: StreamId;
   readonly maxDeletedId: StreamId;
   readonly entriesAdded: bigint;
@@ -114,7 +121,7 @@ export interface DumpedStream {
 }
 
 function check(condition: boolean, what: string): asserts condition {
-  if (!condition) throw new DecodeError(`a stream of a dump has ${what}`);
+  if (!condition) throw new DecodeError(`a stream has ${what}`);
 }
 
 /** The items of one listpack, from first to last. */
@@ -122,8 +129,8 @@ class Items {
   readonly #items: readonly Buffer[];
   #at = 0;
 
-  constructor(listpack: Buffer) {
-    this.#items = listpackIn(listpack);
+  constructor(items: readonly Buffer[]) {
+    this.#items = items;
   }
 
   get isOver(): boolean {
@@ -136,10 +143,16 @@ class Items {
     return this.#items.slice(this.#at - Number(count), this.#at);
   }
 
-  integer(): bigint {
+  /** Skips an item whose value follows from others, and returns it for checking. */
+  redundant(): bigint | undefined {
     const value = parseInteger(this.take(1n)[0]!);
+    return value === undefined ? undefined : BigInt(value);
+  }
+
+  integer(): bigint {
+    const value = this.redundant();
     check(value !== undefined, 'text where a number belongs');
-    return BigInt(value);
+    return value;
   }
 }
 
@@ -150,25 +163,33 @@ function readEntries(reader: DumpReader): StreamEntry[] {
   for (let left = reader.length(); left > 0; left--) {
     const name = reader.string();
     check(name.length === STREAM_ID_BYTES, 'a block without an id');
-    const [base, items] = [idIn(name), new Items(reader.string())];
-    items.take(2n);
+    const [base, items] = [idIn(name), new Items(decodeListpack(reader.string(), reader.isStrict))];
+    const [liveCount, deletedCount] = [items.redundant(), items.redundant()];
     const common = items.take(items.integer());
-    items.take(1n);
+    let isConsistent = items.redundant() === 0n;
+    const entriesBefore = entries.length;
+    let deleted = 0n;
     while (!items.isOver) {
       const flags = items.integer();
       const [ms, sequence] = [msOf(base) + items.integer(), sequenceOf(base) + items.integer()];
       const id = streamId(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
-      const fields =
-        (flags & HAS_COMMON_FIELDS) === 0n
-          ? items.take(2n * items.integer())
-          : items.take(BigInt(common.length)).flatMap((value, n) => [common[n]!, value]);
-      items.take(1n);
-      if ((flags & DELETED) !== 0n) continue;
+      const hasOwnFields = (flags & HAS_COMMON_FIELDS) === 0n;
+      const fields = hasOwnFields
+        ? items.take(2n * items.integer())
+        : items.take(BigInt(common.length)).flatMap((value, n) => [common[n]!, value]);
+      if (items.redundant() !== BigInt(hasOwnFields ? fields.length + 4 : common.length + 3))
+        isConsistent = false;
+      if ((flags & DELETED) !== 0n) {
+        deleted++;
+        continue;
+      }
       check(id > (entries.at(-1)?.id ?? 0n), 'entries that are not in order');
       for (const { length } of fields) sizeBytes += length;
       if (sizeBytes > LIMITS.maxCombinedBytes) throw TOO_LARGE;
       entries.push({ id, fields });
     }
+    isConsistent &&= liveCount === BigInt(entries.length - entriesBefore) && deletedCount === deleted;
+    check(isConsistent || !reader.isStrict, 'a block whose counts are wrong');
   }
   return entries;
 }
@@ -178,7 +199,7 @@ function readId(reader: DumpReader): StreamId {
 }
 
 function readTime(reader: DumpReader): number {
-  return Math.min(Math.max(0, Number(reader.raw(8).readBigInt64LE())), Number.MAX_SAFE_INTEGER);
+  return Math.min(Math.max(0, Number(reader.int64())), Number.MAX_SAFE_INTEGER);
 }
 
 /** Reads a list whose items begin with their names. */
@@ -196,34 +217,51 @@ function readNamed<Item>(reader: DumpReader, readItem: (name: Buffer) => Item): 
 function readGroup(reader: DumpReader, groupName: Buffer, edition: number): DumpedGroup {
   const lastId = readId(reader);
   const entriesRead = edition >= 2 ? BigInt.asIntN(64, reader.long()) : UNKNOWN;
-  /** By the bytes of the id, until its consumer is known. */
-  const unowned = new Map<string, Delivery>();
-  for (let left = reader.length(); left > 0; left--) {
-    const id = reader.raw(STREAM_ID_BYTES);
-    unowned.set(id.toString('latin1'), {
-      id: idIn(id),
-      deliveredAtMs: readTime(reader),
-      deliveries: reader.long(),
-    });
-  }
+  const pending = reader.list(() => ({
+    id: idIn(reader.raw(STREAM_ID_BYTES)),
+    deliveredAtMs: readTime(reader),
+    deliveries: reader.long(),
+  }));
+  // V8 hashes a bigint by its lowest 64 bits, which most ids share, so the keys are strings.
+  const unowned = new Map(pending.map((delivery) => [delivery.id.toString(32), delivery]));
+  check(unowned.size === pending.length || !reader.isStrict, 'the same pending entry twice');
+  const claim = (): Delivery => {
+    const id = idIn(reader.raw(STREAM_ID_BYTES)).toString(32);
+    const delivery = unowned.get(id);
+    check(delivery !== undefined, 'a consumer with an entry that is not pending');
+    unowned.delete(id);
+    return delivery;
+  };
   const consumers = readNamed(reader, (name) => {
     const seenAtMs = readTime(reader);
     if (edition >= 3) readTime(reader);
-    const pending: Delivery[] = [];
-    for (let left = reader.length(); left > 0; left--) {
-      const id = reader.raw(STREAM_ID_BYTES).toString('latin1');
-      const delivery = unowned.get(id);
-      check(delivery !== undefined, 'a consumer with an entry that is not pending');
-      unowned.delete(id);
-      pending.push(delivery);
-    }
-    return { name, seenAtMs, pending };
+    return { name, seenAtMs, pending: reader.list(claim) };
   });
+  const released = edition >= 5 ? reader.list(claim) : [];
   check(unowned.size === 0, 'a pending entry without a consumer');
-  return { name: groupName, lastId, entriesRead, consumers };
+  if (released.length > 0) {
+    const unnamed = consumers.find(({ name }) => name.length === 0);
+    if (unnamed === undefined) consumers.push({ name: EMPTY, seenAtMs: 0, pending: released });
+    else unnamed.pending = unnamed.pending.concat(released);
+  }
+  return { name: groupName, lastId, entriesRead, pending, consumers };
 }
 
-export function readStream(reader: DumpReader, edition: 1 | 2 | 3): DumpedStream {
+function skipIdempotencyRecords(reader: DumpReader): void {
+  reader.long();
+  reader.long();
+  for (let producers = reader.length(); producers > 0; producers--) {
+    reader.string();
+    for (let records = reader.length(); records > 0; records--) {
+      reader.string();
+      readId(reader);
+    }
+  }
+  reader.long();
+  reader.long();
+}
+
+export function readStream(reader: DumpReader, edition: number): DumpedStream {
   const entries = readEntries(reader);
   check(reader.length() === entries.length, 'a wrong length');
   const lastId = readId(reader);
@@ -233,24 +271,6 @@ export function readStream(reader: DumpReader, edition: 1 | 2 | 3): DumpedStream
   const maxDeletedId = edition >= 2 ? readId(reader) : 0n;
   const entriesAdded = edition >= 2 ? reader.long() : BigInt(entries.length);
   const groups = readNamed(reader, (name) => readGroup(reader, name, edition));
-  return { entries, lastId, maxDeletedId, entriesAdded, groups };
-}
-
-/** `stream`: a new one. */
-export function restoreStream(stream: Stream, dumped: DumpedStream): void {
-  for (const entry of dumped.entries) stream.add(entry);
-  stream.lastId = dumped.lastId;
-  stream.maxDeletedId = dumped.maxDeletedId;
-  stream.entriesAdded = dumped.entriesAdded;
-  for (const { name, lastId, entriesRead, consumers } of dumped.groups) {
-    const group = stream.createGroup(name);
-    group.lastId = lastId;
-    group.entriesRead = entriesRead;
-    for (const consumer of consumers) {
-      const owner = group.see(consumer.name, consumer.seenAtMs).number;
-      for (const delivery of consumer.pending) group.putPending({ ...delivery, owner });
-    }
-    group.save();
-  }
-  stream.save();
+  if (edition >= 4) skipIdempotencyRecords(reader);
+  return { entries, firstId: entries[0]?.id ?? 0n, lastId, maxDeletedId, entriesAdded, groups };
 }
