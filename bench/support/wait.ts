@@ -1,6 +1,10 @@
 /** Waits for conditions with a deadline, and never longer than necessary. */
 import { setTimeout as delay } from 'node:timers/promises';
 
+/** Polling shares the processors with what it waits for, so a slow request is followed by a longer pause, up to a limit. */
+const PAUSE_PER_REQUEST_TIME = 3;
+const MAX_PAUSE_MS = 1000;
+
 /**
  * Repeats a question until the answer is not undefined. After the deadline it rejects with the description of the condition and
  * the last error.
@@ -14,6 +18,7 @@ export async function waitFor<T>(
   const deadline = performance.now() + timeoutMs;
   let lastError: unknown;
   for (;;) {
+    const requestedAtMs = performance.now();
     try {
       const answer = await ask();
       if (answer !== undefined) return answer;
@@ -24,6 +29,7 @@ export async function waitFor<T>(
       const reason = lastError instanceof Error ? `; last error: ${lastError.message}` : '';
       throw new Error(`${what}: not within ${timeoutMs} ms${reason}`, { cause: lastError });
     }
-    await delay(pauseMs);
+    const backoffMs = PAUSE_PER_REQUEST_TIME * (performance.now() - requestedAtMs);
+    await delay(Math.max(pauseMs, Math.min(backoffMs, MAX_PAUSE_MS)));
   }
 }

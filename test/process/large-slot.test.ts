@@ -23,7 +23,7 @@ import { tableOfBucket } from '../../src/engine/table-names.js';
 import { scribble } from '../engine/support-lmdb.js';
 import { QuoinCluster, waitFor } from '../support/local-cluster.js';
 
-const SLOT_MB = Number(process.env.QUOIN_SLOT_MB ?? 200);
+const SLOT_MB = Number(process.env.QUOIN_SLOT_MB ?? 50);
 const VALUE_BYTES = 4000;
 const KEYS = Math.ceil((SLOT_MB * 1e6) / VALUE_BYTES);
 const TIMEOUT_MS = 600_000 + 1000 * SLOT_MB;

@@ -17,7 +17,7 @@ import { formatAddress, splitAddress } from '../../src/base/address.js';
 /** Longer than anything may take on a machine that has other things to do. */
 export const PATIENCE_MS = 240_000;
 /** Time between two questions to a node, which shares the processors with the test. */
-const ASK_EVERY_MS = 50;
+const ASK_EVERY_MS = 100;
 const OUTPUT_KEPT_BYTES = 256 * 1024;
 
 export interface Exit {
