@@ -65,12 +65,15 @@ export class SlotLoads {
   }
 
   tick(nowMs: number): void {
-    for (; nowMs - this.#decayedAtMs >= DECAY_EVERY_MS; this.#decayedAtMs += DECAY_EVERY_MS)
-      for (let at = 0; at < this.#counts.length; at++) {
-        const count = this.#counts[at]!;
-        // Calculations with tiny (denormal) numbers are slow.
-        if (count > 0) this.#counts[at] = count < NOTHING ? 0 : count * DECAY;
-      }
+    const steps = Math.floor((nowMs - this.#decayedAtMs) / DECAY_EVERY_MS);
+    if (steps <= 0) return;
+    this.#decayedAtMs += steps * DECAY_EVERY_MS;
+    const counts = this.#counts;
+    // A count reaches zero within a few dozen steps, so a long pause costs no more than a short one.
+    for (let at = 0; at < counts.length; at++)
+      // Calculations with tiny (denormal) numbers are slow.
+      for (let step = 0; step < steps && counts[at]! > 0; step++)
+        counts[at] = counts[at]! < NOTHING ? 0 : counts[at]! * DECAY;
   }
 
   /** The slot that gets the most requests at present, and its share of them. Undefined: there were none. */
