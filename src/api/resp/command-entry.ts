@@ -48,6 +48,13 @@ interface EntryOptions {
   readonly keysOf?: ((args: readonly Buffer[]) => KeyShape) | undefined;
 }
 
+/** The rights to each command and to its subcommands. */
+const RIGHTS_BY_COMMAND = new Map<string, CommandRight[]>();
+for (const right of COMMAND_RIGHTS) {
+  const [command = ''] = right.name.split('|');
+  RIGHTS_BY_COMMAND.set(command, [...(RIGHTS_BY_COMMAND.get(command) ?? []), right]);
+}
+
 export class CommandEntry {
   readonly shape: CommandShape;
   readonly name: string;
@@ -101,7 +108,7 @@ export class CommandEntry {
     const right = rightTo(shape.name);
     invariant(right !== undefined, `there is no right to the command ${shape.name}`);
     this.right = right;
-    const rights = COMMAND_RIGHTS.filter(({ name }) => name.split('|')[0] === right.name);
+    const rights = RIGHTS_BY_COMMAND.get(right.name) ?? [];
     this.hasSubcommands = rights.length > 1;
     this.mayBeAudited = rights.some(({ isAudited }) => isAudited);
     this.inTransaction = inTransaction;
