@@ -1,7 +1,7 @@
 /**
  * Who may import whom. One direction, no way back up:
  *
- *   base, env <- protocol, security <- log, engine, script <- store, placement <- access <- cluster <- peers <- replication <- topology <- server <- api <- embed, proxy <- cli
+ *   base, env <- protocol, security <- log, engine, script <- store, placement <- access <- cluster <- peers <- replication <- topology <- server <- api <- embed, proxy <- cli, testing
  *
  * Type imports count as imports.
  */
@@ -20,7 +20,7 @@ const LAYERS = [
   ['server'],
   ['api'],
   ['embed', 'proxy'],
-  ['cli'],
+  ['cli', 'testing'],
 ];
 
 const anyOf = (folders) => `^src/(${folders.join('|')})/`;
@@ -49,7 +49,7 @@ module.exports = {
       comment:
         'The real Env implements contracts and is chosen by whoever starts a node: the embedding layer and the command line.',
       severity: 'error',
-      from: { path: '^(src|sim)/', pathNot: '^src/(env/real|embed|cli)/' },
+      from: { path: '^(src|sim)/', pathNot: '^src/(env/real|embed|cli|testing)/' },
       to: { path: '^src/env/real/' },
     },
     {
@@ -71,7 +71,7 @@ module.exports = {
       name: 'client-serves-the-edge',
       severity: 'error',
       comment: 'A node does not speak to itself as a client does.',
-      from: { path: '^src/', pathNot: '^src/(client|cli|embed)/|^src/index.ts$' },
+      from: { path: '^src/', pathNot: '^src/(client|cli|embed|testing)/|^src/index.ts$' },
       to: { path: '^src/client/' },
     },
     {
@@ -115,7 +115,7 @@ module.exports = {
       severity: 'error',
       comment: 'The simulator runs whole nodes, without their front doors and command line.',
       from: { path: '^sim/' },
-      to: { path: '^src/(api|embed|cli)/|^(bench|test)/' },
+      to: { path: '^src/(api|embed|cli|testing)/|^(bench|test)/' },
     },
     {
       name: 'no-cycles',

@@ -17,6 +17,7 @@ const AMBIENT_HOMES = [
   'src/embed/**',
   'src/index.ts',
   'src/security/**',
+  'src/testing/**',
   'sim/main.ts',
 ];
 

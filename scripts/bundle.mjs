@@ -22,6 +22,8 @@ const ENTRIES = [
   'src/client/index.ts',
   'src/cli/main.ts',
   'src/embed/worker.ts',
+  'src/testing/index.ts',
+  'src/testing/worker.ts',
   'sim/main.ts',
   'bench/main.ts',
   'bench/bare-resp-server.ts',
@@ -93,6 +95,17 @@ await build({
   format: 'esm',
   target: 'es2022',
   logLevel: 'warning',
+});
+
+/** `quoin/testing` for jest, which loads CommonJS only unless it is configured otherwise. The nodes' thread still runs the ES modules. */
+await build({
+  ...SHARED,
+  entryPoints: ['src/testing/index.ts'],
+  outfile: 'dist/src/testing/index.cjs',
+  format: 'cjs',
+  define: { 'import.meta.url': 'urlOfThisFile' },
+  banner: { js: "'use strict'; const urlOfThisFile = require('node:url').pathToFileURL(__filename).href;" },
+  sourcemap: false,
 });
 
 const dashboard = await buildDashboard(ROOT);

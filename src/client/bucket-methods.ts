@@ -34,6 +34,7 @@ import type { LockPlace, LockPlaces, PlaceWish } from './locks/lock-places.js';
 import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from './locks/options.js';
 import { type Job, Schedule } from './locks/schedule.js';
 import type { StandardSchema } from './standard-schema.js';
+import { type ApplicationClock, SYSTEM_CLOCK } from './timers.js';
 import { runTransaction, type TransactionalBucket, type TransactionStep } from './transaction.js';
 
 /** Calls that one `getMany` or `setMany` has in flight: enough to keep a connection busy. */
@@ -65,8 +66,10 @@ async function forEach<Item, Result>(
 export abstract class BucketMethods implements TransactionalBucket, LockPlaces, CommandRunner {
   /** What this process computes: the handles of one client share it. */
   readonly #computations: Computations;
+  readonly clock: ApplicationClock;
 
-  constructor(computations = new Computations()) {
+  constructor(computations = new Computations(), clock = SYSTEM_CLOCK) {
+    this.clock = clock;
     this.#computations = computations;
   }
 

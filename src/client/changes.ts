@@ -3,9 +3,10 @@
  * on behind the last change that it has got.
  */
 import { QuoinError } from '../base/errors.js';
-import { pause } from './signals.js';
+import type { CallOptions } from './inputs.js';
+import { onAbort, pause } from './signals.js';
 
-export interface WatchOptions {
+export interface WatchOptions extends CallOptions {
   /** Only keys that begin with this. Default: all. */
   readonly prefix?: string | Uint8Array;
   /** The position of a change, behind which to go on. '0': begin with all present keys. Default: from now on. */
@@ -63,16 +64,21 @@ export class ChangeIterator implements Changes {
   readonly begun: Promise<void>;
   readonly #read: ReadChanges;
   readonly #ending = new AbortController();
+  readonly #signal: AbortSignal | undefined;
+  readonly #forgetSignal: (() => void) | undefined;
   #position: string | undefined;
   #changes: readonly Change[] = [];
   #next = 0;
   /** Calls of `next` wait for each other. */
   #turn: Promise<unknown>;
 
-  constructor(read: ReadChanges, after: string | undefined) {
+  constructor(read: ReadChanges, after: string | undefined, signal?: AbortSignal) {
     this.#read = read;
+    this.#signal = signal;
+    this.#forgetSignal = signal && onAbort(signal, () => this.#end());
+    if (signal?.aborted === true) this.#end();
     this.#position = after;
-    this.begun = after === undefined ? this.#ask() : Promise.resolve();
+    this.begun = after === undefined || signal?.aborted === true ? this.#ask() : Promise.resolve();
     this.#turn = this.begun;
     // The iteration reports it, if there is one.
     this.begun.catch(() => {});
@@ -89,14 +95,21 @@ export class ChangeIterator implements Changes {
   }
 
   return(): Promise<IteratorResult<Change, undefined>> {
-    this.#ending.abort(new QuoinError('CLOSED', 'the watch was ended'));
+    this.#end();
     return Promise.resolve({ done: true, value: undefined });
+  }
+
+  #end(): void {
+    this.#forgetSignal?.();
+    this.#ending.abort(new QuoinError('CLOSED', 'the watch was ended'));
   }
 
   async #take(): Promise<IteratorResult<Change, undefined>> {
     const { signal } = this.#ending;
-    while (this.#next === this.#changes.length) {
+    for (;;) {
+      this.#signal?.throwIfAborted();
       if (signal.aborted) return { done: true, value: undefined };
+      if (this.#next < this.#changes.length) return { done: false, value: this.#changes[this.#next++]! };
       try {
         await this.#ask();
       } catch (error) {
@@ -105,11 +118,12 @@ export class ChangeIterator implements Changes {
         await pause(PAUSE_MS, signal);
       }
     }
-    return { done: false, value: this.#changes[this.#next++]! };
   }
 
   async #ask(): Promise<void> {
-    const { changes, position } = await this.#read(this.#position, this.#ending.signal);
+    this.#signal?.throwIfAborted();
+    const reading = this.#read(this.#position, this.#ending.signal);
+    const { changes, position } = await reading.finally(() => this.#signal?.throwIfAborted());
     this.#changes = changes;
     this.#next = 0;
     this.#position = position;

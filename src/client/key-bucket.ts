@@ -158,6 +158,7 @@ export class KeyBucket extends BucketMethods {
       (position, signal) =>
         this.#caller.wait((waitMs) => new ChangesCall(this.name, prefix, position, waitMs), signal),
       after,
+      options.signal,
     );
   }
 

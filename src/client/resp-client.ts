@@ -11,6 +11,7 @@ import { type ErrorCode, QuoinError } from '../base/errors.js';
 import { builtinModule } from './platform.js';
 import { RequestWriter } from './request-writer.js';
 import { RespError, RespPush, RespReader, type RespValue } from './resp-reader.js';
+import { defer } from './timers.js';
 import { connectionProblem, serverName, type TlsOptions, tlsRemedy } from './tls.js';
 
 export interface RespClientOptions {
@@ -200,7 +201,7 @@ export class RespClient {
     request.sentAtMs = performance.now();
     if (this.#waiting.length === 0 && !this.#holdsProcess) this.#socket.ref();
     this.#waiting.push(request);
-    if (this.#writer.sizeBytes === 0) setImmediate(this.#flush);
+    if (this.#writer.sizeBytes === 0) defer(this.#flush);
     return this.#writer;
   }
 
@@ -208,7 +209,7 @@ export class RespClient {
   send(args: readonly RespArgument[], answer: Answer): void {
     if (this.#failure !== undefined) {
       const failure = this.#failure;
-      setImmediate(() => answer(failure, null));
+      defer(() => answer(failure, null));
       return;
     }
     const writer = this.begin(new PendingAnswer(answer));

@@ -1,4 +1,5 @@
 /** Waiting that an `AbortSignal` can end. */
+import { startRealTimer } from './timers.js';
 
 /** What each signal ends. */
 const ENDED_BY = new WeakMap<AbortSignal, Set<() => void>>();
@@ -37,14 +38,14 @@ export function unlessAborted<Result>(outcome: Promise<Result>, signal: AbortSig
 }
 
 /** Resolves after the pause, or when the signal is aborted. */
-export function pause(pauseMs: number, signal: AbortSignal): Promise<void> {
+export function pause(pauseMs: number, signal: AbortSignal, startTimer = startRealTimer): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
-      clearTimeout(timer);
+      cancel();
       forget();
       resolve();
     };
-    const timer = setTimeout(done, pauseMs);
+    const cancel = startTimer(pauseMs, done);
     const forget = onAbort(signal, done);
     if (signal.aborted) done();
   });

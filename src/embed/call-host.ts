@@ -77,8 +77,6 @@ function answeredChanges({ kind, changes }: WatchEvent, position: Buffer): reado
   ]);
 }
 
-const NEVER = new AbortController().signal;
-
 /** The call that stands in the arguments of a `FENCED` one, and its token. */
 function fencedCall({ args, ...call }: Call): [call: Call, token: number] {
   const [token, command, ...rest] = args;
@@ -91,6 +89,8 @@ export class CallHost {
   readonly #limits: Limits;
   readonly #send: (packet: Packet) => void;
   readonly #answers = new AnswerWriter();
+  /** One for each call that waits for a lock, an element or a change. */
+  readonly #waits = new Set<AbortController>();
 
   constructor(node: NodeServer, limits: Limits, send: (packet: Packet) => void) {
     this.#node = node;
@@ -107,6 +107,21 @@ export class CallHost {
   /** Sends the present answers without waiting for the end of the turn. */
   flush(): void {
     if (!this.#answers.empty) this.#send(this.#answers.take());
+  }
+
+  /** Answers all waiting calls as if their time were over. The handles repeat those that they still need. */
+  endWaits(): void {
+    for (const wait of this.#waits) wait.abort();
+  }
+
+  async #waiting<Result>(work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    const wait = new AbortController();
+    this.#waits.add(wait);
+    try {
+      return await work(wait.signal);
+    } finally {
+      this.#waits.delete(wait);
+    }
   }
 
   #carryOut(call: Call): void {
@@ -150,13 +165,14 @@ export class CallHost {
 
   async #awaitTurn({ args }: Call, bucket: BucketDescription): Promise<Answered> {
     const call = collectionCallOf(args.slice(1), { bucket, token: undefined, limits: this.#limits });
-    return Number(await awaitTurn(this.#node, { bucket, call, waitMs: Number(args[0]) }));
+    const waitMs = Number(args[0]);
+    return Number(await this.#waiting((signal) => awaitTurn(this.#node, { bucket, call, waitMs, signal })));
   }
 
   async #takePlace({ args }: Call, bucket: BucketDescription): Promise<Answered> {
     const [token = 0, leaseMs = 0, waitMs = 0] = args.slice(1).map(Number);
     const wish = { bucket, name: Buffer.from(args[0]!), token, leaseMs, waitMs };
-    const place = await this.#locks.take(wish, NEVER);
+    const place = await this.#waiting((signal) => this.#locks.take(wish, signal));
     return [place.token, place.isHeld ? 1 : 0];
   }
 
@@ -208,7 +224,11 @@ export class CallHost {
     const [prefix, after, waitMs] = args;
     const position = positionIn(after!);
     const stream = new EventStream(this.#node, { bucket, prefix: prefix!, after: position });
-    const { events, position: reached } = await eventsOnce(stream, Number(waitMs), position === undefined);
+    const { events, position: reached } = await this.#waiting((signal) => {
+      // A watch that has not begun has no position to answer with.
+      if (position !== undefined) signal.addEventListener('abort', () => stream.close());
+      return eventsOnce(stream, Number(waitMs), position === undefined);
+    });
     const changes = events.flatMap((event) => answeredChanges(event, Buffer.from(stream.textOf(event))));
     return [Buffer.from(reached), changes];
   }

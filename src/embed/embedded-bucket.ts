@@ -40,6 +40,7 @@ import { Computations } from '../client/computations.js';
 import type { LockPlace, PlaceWish } from '../client/locks/lock-places.js';
 import type { ChangedKeys } from '../client/near-cache/changed-keys.js';
 import { unlessAborted } from '../client/signals.js';
+import type { ApplicationClock } from '../client/timers.js';
 import type { TransactionStep } from '../client/transaction.js';
 import type { QuorumChoice } from '../replication/request.js';
 import { rangeAnswerOf, rangeArguments } from '../store/range-query.js';
@@ -113,9 +114,17 @@ const WATCH_MS = Buffer.from(String(LONGEST_WAIT_MS));
 export class EmbeddedBucket extends BucketMethods {
   readonly name: string;
   readonly #caller: Caller;
+  /** Undefined: a lock holder notices the end of the node when it renews its lease. */
+  readonly closing: AbortSignal | undefined;
 
-  constructor(name: string, caller: Caller, computations = new Computations()) {
-    super(computations);
+  constructor(
+    name: string,
+    caller: Caller,
+    computations = new Computations(),
+    { clock, closing }: { readonly clock?: ApplicationClock; readonly closing?: AbortSignal } = {},
+  ) {
+    super(computations, clock);
+    this.closing = closing;
     this.name = name;
     this.#caller = caller;
   }
@@ -291,9 +300,6 @@ export class EmbeddedBucket extends BucketMethods {
     return unlessAborted(answered, signal);
   }
 
-  /** The end of a node shows when a place is renewed. */
-  readonly closing = undefined;
-
   async takePlace(name: Buffer, wish: PlaceWish, signal: AbortSignal): Promise<LockPlace> {
     const numbers = [wish.token, wish.ttlMs, wish.waitMs].map((value) => Buffer.from(String(value)));
     const [token, isHeld] = listOf(await this.#wait(TAKE_PLACE, [name, ...numbers], signal));
@@ -311,6 +317,6 @@ export class EmbeddedBucket extends BucketMethods {
       const [reached, changes] = listOf(await this.#wait(WATCH, args, signal));
       return { position: textIn(reached), changes: listOf(changes).map(changeIn) };
     };
-    return new ChangeIterator(read, after);
+    return new ChangeIterator(read, after, options.signal);
   }
 }

@@ -10,13 +10,9 @@
  * - a node that has ended accepts no call, has no thread and holds no lock on its directory;
  * - `stop` always resolves: a thread that does not end in time is terminated.
  */
-import { existsSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
-import { Worker } from 'node:worker_threads';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../base/logger.js';
-import { sourceUrl } from '../base/source-folder.js';
 import { unexpectedError } from '../base/unexpected-error.js';
 import { checkBucketName } from '../client/arguments.js';
 import type { Bucket, Bytes } from '../client/bucket.js';
@@ -25,6 +21,7 @@ import { Computations } from '../client/computations.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import type { SubscribeOptions, Subscription } from '../client/subscription.js';
+import { defer } from '../client/timers.js';
 import { RealClock } from '../env/real/clock.js';
 import { freeLockOfDeadThread } from '../env/real/directory-lock.js';
 import type { QuorumChoice } from '../replication/request.js';
@@ -41,6 +38,7 @@ import {
   readAnswers,
 } from './packet.js';
 import type { Failure, FromWorker, NodeAddresses, ToWorker, WorkerStart } from './protocol.js';
+import { startWorker } from './start-worker.js';
 
 /** A node that is told to stop hands leadership over and closes its files, which takes far less time than this. */
 const STOP_TIMEOUT_MS = 30_000;
@@ -63,22 +61,8 @@ export interface EmbeddedNodeOptions {
   readonly stopTimeoutMs?: number;
 }
 
-function startWorker(start: WorkerStart): NodeThread {
-  // A thread inherits the application's flags, and ignores process-only flags, as long as `execArgv` is not given. It must not
-  // inherit the flag for a script given as text, because the thread has a file of its own.
-  const inherits = !process.execArgv.some((argument) => argument.startsWith('--input-type'));
-  const script = sourceUrl('embed/worker.js');
-  if (!existsSync(script))
-    throw new QuoinError('PACKAGE_MISSING', `no script for a node's thread at ${fileURLToPath(script)}`, {
-      remedy:
-        "Have your bundler leave the package 'quoin' outside (external), and install it beside the bundle.",
-    });
-  return new Worker(script, {
-    workerData: start,
-    ...(inherits ? {} : { execArgv: [] }),
-    name: `quoin ${start.configuration.node.id}`,
-  });
-}
+const startNodeThread = (start: WorkerStart): NodeThread =>
+  startWorker('embed/worker.js', `quoin ${start.configuration.node.id}`, start);
 
 interface Waiting {
   readonly resolve: (answered: Answered) => void;
@@ -127,7 +111,7 @@ export class EmbeddedNode implements Messaging {
     );
     this.#stopTimeoutMs = options.stopTimeoutMs ?? STOP_TIMEOUT_MS;
     const logLevel = options.logger === undefined ? 'silent' : configuration.log.level;
-    const thread = (options.startThread ?? startWorker)({ configuration, logLevel });
+    const thread = (options.startThread ?? startNodeThread)({ configuration, logLevel });
     this.#thread = thread;
     thread.on('message', (message) => this.#receive(message));
     thread.on('messageerror', (error) => this.#fail(crash(error)));
@@ -212,7 +196,7 @@ export class EmbeddedNode implements Messaging {
     return new Promise((resolve, reject) => {
       const id = this.#nextId++;
       const waiting: Waiting = { resolve, reject, isWrite: isWrite(command), sizeBytes, sent: false };
-      if (this.#calls.empty) setImmediate(() => this.#flush());
+      if (this.#calls.empty) defer(() => this.#flush());
       this.#calls.add({ id, bucket, command, args, quorum });
       this.#waiting.set(id, waiting);
       this.#waitingBytes += sizeBytes;

@@ -69,7 +69,8 @@ export interface RunningRespServer {
   close(): Promise<void>;
 }
 
-class RespServer {
+/** Serves the connections that it is given. `startRespServer` adds the listener. */
+export class RespServer {
   readonly state: ServerState;
   readonly #loop: TurnLoop;
   readonly #descriptorBound: number | undefined;
@@ -77,7 +78,7 @@ class RespServer {
   readonly #stopFollowingUsers: () => void;
   #nextConnectionId = 1;
 
-  constructor(options: RespServerOptions) {
+  constructor(options: Omit<RespServerOptions, 'address'>) {
     const { node, limits, access, sync, descriptorBound, places, onShutdown, logger } = options;
     const shutDown = onShutdown ?? ((): void => void node.stop().catch(() => undefined));
     this.state = new ServerState(

@@ -79,7 +79,7 @@ export class CollectionKey {
     const command = { name: taking.name, isWrite: true };
     const waitMs = waitOf(options);
     if (waitMs === 0) return await this.run(command, taking.words, options);
-    const untilMs = performance.now() + waitMs;
+    const untilMs = this.#bucket.clock.monotonicMs() + waitMs;
     for (;;) {
       options?.signal?.throwIfAborted();
       // Without the signal: an element that is taken must reach the application, also when it is shutting down.
@@ -88,11 +88,11 @@ export class CollectionKey {
     }
   }
 
-  /** False: `untilMs` of `performance.now()` has come. True: there may be something. */
+  /** False: the monotonic time `untilMs` has come. True: there may be something. */
   async awaitTurn({ name, words }: Wording, untilMs: number, signal = NEVER): Promise<boolean> {
     for (;;) {
       signal.throwIfAborted();
-      const leftMs = Math.ceil(untilMs - performance.now());
+      const leftMs = Math.ceil(untilMs - this.#bucket.clock.monotonicMs());
       if (leftMs <= 0) return false;
       try {
         if (await this.#bucket.awaitTurn({ name, args: argsOf(words) }, leftMs, signal)) return true;

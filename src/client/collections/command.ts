@@ -2,6 +2,7 @@
 import type { PlainReply } from '../../base/plain-reply.js';
 import type { Bucket, ChangeOptions } from '../bucket.js';
 import { unexpectedAnswer } from '../call.js';
+import type { ApplicationClock } from '../timers.js';
 
 export interface CommandWords {
   /** In capitals, as traces show it. */
@@ -18,6 +19,7 @@ export interface CollectionCommand extends CommandWords {
 }
 
 export interface CommandRunner extends Pick<Bucket, 'delete'> {
+  readonly clock: ApplicationClock;
   /** A token counts for writes alone. */
   runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply>;
   /** Waits until a blocking command would get something, without running it. False: `waitMs` is over, or the longest time of one request. */

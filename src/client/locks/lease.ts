@@ -12,7 +12,7 @@ import { onAbort, pause } from '../signals.js';
 import type { LockPlaces } from './lock-places.js';
 
 /** The part of a lease that is used. */
-const USED_SHARE = 0.8;
+export const USED_SHARE = 0.8;
 const RENEWALS_PER_LEASE = 3;
 /** After a renewal without an answer. */
 const RETRY_MS = 100;
@@ -31,7 +31,7 @@ export class Lease {
   /** Ends the renewals. */
   readonly #ending = new AbortController();
   readonly #forgetClosing: (() => void) | undefined;
-  #deadline: NodeJS.Timeout | undefined;
+  #cancelDeadline: (() => void) | undefined;
   /** Why the lock is lost. */
   loss: QuoinError | undefined;
 
@@ -65,7 +65,7 @@ export class Lease {
   }
 
   #stop(): void {
-    clearTimeout(this.#deadline);
+    this.#cancelDeadline?.();
     this.#forgetClosing?.();
     this.#ending.abort();
   }
@@ -79,21 +79,23 @@ export class Lease {
   /** The lease runs from this moment on. */
   #renewed(sentAtMs: number): void {
     if (this.#ending.signal.aborted) return;
-    clearTimeout(this.#deadline);
-    const leftMs = sentAtMs + this.#ttlMs * USED_SHARE - performance.now();
+    this.#cancelDeadline?.();
+    const { clock } = this.#places;
+    const leftMs = sentAtMs + this.#ttlMs * USED_SHARE - clock.monotonicMs();
     const lose = (): void => this.#lose('the cluster did not renew it in time');
-    if (leftMs > 0) this.#deadline = setTimeout(lose, leftMs);
+    if (leftMs > 0) this.#cancelDeadline = clock.startTimer(leftMs, lose);
     else lose();
   }
 
   async #keep(heldSinceMs: number): Promise<void> {
     const { signal } = this.#ending;
+    const { clock } = this.#places;
     const wish = { token: this.token, ttlMs: this.#ttlMs, waitMs: 0 };
     let nextAtMs = heldSinceMs + this.#ttlMs / RENEWALS_PER_LEASE;
     for (;;) {
-      await pause(Math.max(0, nextAtMs - performance.now()), signal);
+      await pause(Math.max(0, nextAtMs - clock.monotonicMs()), signal, clock.startTimer);
       if (signal.aborted) return;
-      const sentAtMs = performance.now();
+      const sentAtMs = clock.monotonicMs();
       try {
         await this.#places.takePlace(this.#name, wish, signal);
         this.#renewed(sentAtMs);
@@ -101,7 +103,7 @@ export class Lease {
       } catch (error) {
         if (signal.aborted) return;
         if (!mayPass(error)) this.#lose(asError(error).message, error);
-        nextAtMs = performance.now() + RETRY_MS;
+        nextAtMs = clock.monotonicMs() + RETRY_MS;
       }
     }
   }

@@ -1,4 +1,5 @@
 /** The queue of a lock in the cluster, as a client reaches it. What it promises stands in `src/store/locks.ts`. */
+import type { ApplicationClock } from '../timers.js';
 
 export interface PlaceWish {
   /** 0: a new place, at the end of the queue. */
@@ -20,4 +21,5 @@ export interface LockPlaces {
   leavePlace(name: Buffer, token: number): Promise<void>;
   /** Aborted when the client is closed; undefined: that shows when a place is renewed. */
   readonly closing: AbortSignal | undefined;
+  readonly clock: ApplicationClock;
 }

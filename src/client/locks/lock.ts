@@ -2,7 +2,7 @@
 import { QuoinError } from '../../base/errors.js';
 import { type Bytes, ownBytes } from '../bucket.js';
 import { onAbort, pause, unlessAborted } from '../signals.js';
-import { Lease, mayPass } from './lease.js';
+import { Lease, mayPass, USED_SHARE } from './lease.js';
 import type { LockPlace, LockPlaces } from './lock-places.js';
 import {
   type ElectionOptions,
@@ -37,20 +37,26 @@ class Waiting {
     this.#places = places;
     this.#name = name;
     this.#choice = choice;
-    this.#untilMs = performance.now() + choice.waitMs;
+    this.#untilMs = places.clock.monotonicMs() + choice.waitMs;
   }
 
   /** Resolves when the lock is held. */
   async end(): Promise<Lease> {
     const { signal, ttlMs, waitMs } = this.#choice;
+    const { clock } = this.#places;
+    let wasLate = false;
     try {
       for (;;) {
         signal.throwIfAborted();
-        const sentAtMs = performance.now();
+        const sentAtMs = clock.monotonicMs();
         const place = await this.#ask();
         this.#token = place?.token ?? 0;
-        if (place?.isHeld === true) return new Lease(this.#places, this.#name, place.token, ttlMs, sentAtMs);
-        if (performance.now() >= this.#untilMs)
+        if (place?.isHeld === true) {
+          // A lease that was granted during a pause of this process is renewed once, so that the work does not start without it.
+          const isLate = clock.monotonicMs() - sentAtMs >= ttlMs * USED_SHARE;
+          if (!isLate || wasLate) return new Lease(this.#places, this.#name, place.token, ttlMs, sentAtMs);
+          wasLate = true;
+        } else if (clock.monotonicMs() >= this.#untilMs)
           throw new QuoinError('TIMEOUT', `others have held the lock for ${waitMs} ms`);
       }
     } catch (error) {
@@ -64,7 +70,7 @@ class Waiting {
     const { signal, ttlMs } = this.#choice;
     const token = this.#token;
     if (token === 0) return await this.#join();
-    const leftMs = Math.ceil(this.#untilMs - performance.now());
+    const leftMs = Math.ceil(this.#untilMs - this.#places.clock.monotonicMs());
     const waitMs = Math.max(0, Math.min(Math.floor(ttlMs / WAITS_PER_LEASE), leftMs));
     try {
       return await this.#places.takePlace(this.#name, { token, ttlMs, waitMs }, signal);

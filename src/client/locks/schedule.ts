@@ -46,7 +46,7 @@ export class Schedule implements ScheduledJob {
   readonly #stopping = new AbortController();
   readonly #signal: AbortSignal;
   readonly #ended: Promise<void>;
-  #settledMs = Date.now();
+  #settledMs: number;
 
   /** Throws WRONG_ARGUMENTS. */
   constructor(bucket: Bucket & LockPlaces, name: string, times: string, job: Job, options: JobOptions = {}) {
@@ -55,6 +55,7 @@ export class Schedule implements ScheduledJob {
     if (runs !== 'at-least-once' && runs !== 'at-most-once')
       throw new QuoinError('WRONG_ARGUMENTS', 'runs must be at-least-once or at-most-once');
     this.#bucket = bucket;
+    this.#settledMs = this.#nowMs;
     this.#key = `${name}:last`;
     this.#times = new Times(times, timeZone);
     this.#job = job;
@@ -95,8 +96,13 @@ export class Schedule implements ScheduledJob {
   }
 
   async #waitUntil(timeMs: number): Promise<void> {
-    while (Date.now() < timeMs && !this.#signal.aborted)
-      await pause(Math.min(timeMs - Date.now(), LONGEST_PAUSE_MS), this.#signal);
+    const { startTimer } = this.#bucket.clock;
+    while (this.#nowMs < timeMs && !this.#signal.aborted)
+      await pause(Math.min(timeMs - this.#nowMs, LONGEST_PAUSE_MS), this.#signal, startTimer);
+  }
+
+  get #nowMs(): number {
+    return this.#bucket.clock.wallMs();
   }
 
   /** Runs the job if its time has come and no other process has done so. Returns the latest time that is settled. */
@@ -105,22 +111,22 @@ export class Schedule implements ScheduledJob {
     const entry = await this.#bucket.getEntry(this.#key, { signal });
     if (entry === undefined) {
       // The first process of all: earlier times do not count.
-      const nowMs = Date.now();
+      const nowMs = this.#nowMs;
       await this.#note('absent', nowMs);
       return nowMs;
     }
-    if (this.#dueSince(entry.value) === undefined) return timeIn(entry.value);
+    if (this.#dueSince(entry.value) === undefined) return timeIn(entry.value, this.#nowMs);
     const { ttlMs } = this.#options;
     return await withLock(this.#bucket, this.#key, (held) => this.#settleAlone(held), { signal, ttlMs });
   }
 
   async #settleAlone(held: HeldLock): Promise<number> {
     const entry = await this.#bucket.getEntry(this.#key, { signal: this.#signal });
-    if (entry === undefined) return Date.now();
+    if (entry === undefined) return this.#nowMs;
     const dueMs = this.#dueSince(entry.value);
-    if (dueMs === undefined) return timeIn(entry.value);
+    if (dueMs === undefined) return timeIn(entry.value, this.#nowMs);
     const { runs, maxDelayMs = Number.POSITIVE_INFINITY } = this.#options;
-    const isTooLate = Date.now() - dueMs > maxDelayMs;
+    const isTooLate = this.#nowMs - dueMs > maxDelayMs;
     if (isTooLate || runs === 'at-most-once') {
       const isNoted = await this.#note(entry.version, dueMs);
       if (isNoted && !isTooLate) await this.#work(held, dueMs);
@@ -142,7 +148,7 @@ export class Schedule implements ScheduledJob {
   }
 
   #dueSince(value: Buffer): number | undefined {
-    return this.#times.latestBetween(timeIn(value), Date.now());
+    return this.#times.latestBetween(timeIn(value, this.#nowMs), this.#nowMs);
   }
 
   /** False: another process has noted a time meanwhile. */
@@ -157,7 +163,7 @@ export class Schedule implements ScheduledJob {
 }
 
 /** A text that is not a time, which was written by hand, makes the job begin now. */
-function timeIn(value: Buffer): number {
+function timeIn(value: Buffer, nowMs: number): number {
   const timeMs = Date.parse(value.toString('utf8'));
-  return Number.isNaN(timeMs) ? Date.now() : timeMs;
+  return Number.isNaN(timeMs) ? nowMs : timeMs;
 }

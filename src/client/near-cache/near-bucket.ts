@@ -20,7 +20,10 @@ import {
 import { BucketMethods } from '../bucket-methods.js';
 import type { Changes, WatchOptions } from '../changes.js';
 import type { CollectionCommand, CommandRunner, CommandWords } from '../collections/command.js';
+import type { Work } from '../locks/lock.js';
 import type { LockPlace, LockPlaces, PlaceWish } from '../locks/lock-places.js';
+import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../locks/options.js';
+import type { Job } from '../locks/schedule.js';
 import { runTransaction, type TransactionalBucket, type TransactionStep } from '../transaction.js';
 import type { NearEntry } from './entries.js';
 import type { NearCacheFollower } from './follower.js';
@@ -51,7 +54,7 @@ export class NearBucket extends BucketMethods {
     follower: NearCacheFollower,
     maxStalenessMs: number,
   ) {
-    super();
+    super(undefined, source.clock);
     this.#source = source;
     this.#cache = cache;
     this.#follower = follower;
@@ -185,6 +188,19 @@ export class NearBucket extends BucketMethods {
 
   watch(options?: WatchOptions): Changes {
     return this.#source.watch(options);
+  }
+
+  override lock<Result>(name: Bytes, work: Work<Result>, options?: LockOptions): Promise<Result> {
+    return this.#source.lock(name, work, options);
+  }
+
+  override elect<Result>(name: Bytes, work: Work<Result>, options?: ElectionOptions): Promise<Result> {
+    return this.#source.elect(name, work, options);
+  }
+
+  /** A job reads its last time from the cluster, because a cached time would let it run twice. */
+  override once(name: string, times: string, job: Job, options?: JobOptions): ScheduledJob {
+    return this.#source.once(name, times, job, options);
   }
 
   get closing(): AbortSignal | undefined {

@@ -46,4 +46,8 @@ export class NearCaches {
       );
     return new NearBucket(bucket, shared.cache, shared.follower, maxStalenessMs);
   }
+
+  clear(): void {
+    for (const { cache } of this.#byBucket.values()) cache.clear();
+  }
 }

@@ -1,0 +1,131 @@
+/**
+ * All that a test holds of its store between two resets: the handles on the nodes, the clock, and the calls in flight.
+ *
+ * Invariant: after `end` no call of this generation reaches a node, so work that an earlier test has left behind cannot change the
+ * data of a later one.
+ */
+import { QuoinError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
+import { Channels } from '../client/channels.js';
+import { Computations } from '../client/computations.js';
+import { type MessageListener, RespClient } from '../client/resp-client.js';
+import { defer } from '../client/timers.js';
+import { type Caller, EmbeddedBucket } from '../embed/embedded-bucket.js';
+import type { EmbeddedNode } from '../embed/embedded-node.js';
+import { AWAIT_TURN, CHANGED, TAKE_PLACE, WATCH } from '../embed/packet.js';
+import { MovableClock } from './movable-clock.js';
+import type { TestPorts } from './protocol.js';
+import type { TestThread } from './test-thread.js';
+
+/** An application that makes calls without a pause never settles. */
+const MAX_SETTLING_ROUNDS = 100;
+
+async function connectSubscriber(port: number, listener: MessageListener): Promise<RespClient> {
+  const timeoutMs = LIMITS.requestTimeoutMs;
+  const client = await RespClient.connect({
+    host: '127.0.0.1',
+    port,
+    timeoutMs,
+    holdsProcess: false,
+    listener,
+  });
+  try {
+    await Promise.all([client.command('CLIENT', 'ERRORS', 'CODES'), client.command('HELLO', '3')]);
+    return client;
+  } catch (cause) {
+    client.close();
+    throw new QuoinError('UNREACHABLE', 'no node of the test store answers', { cause });
+  }
+}
+
+export class Generation {
+  readonly clock = new MovableClock();
+  readonly channels: Channels;
+  readonly nodes: Map<string, EmbeddedNode>;
+  readonly isolated = new Set<string>();
+  readonly #thread: TestThread;
+  readonly #computations = new Computations();
+  readonly #ending = new AbortController();
+  /** Calls that a node answers without waiting for another client. */
+  readonly #busy = new Set<Promise<unknown>>();
+  /** Calls that wait for a lock or an element. */
+  readonly #blocked = new Set<Promise<unknown>>();
+  #busyCalls = 0;
+
+  constructor(thread: TestThread, { any, byNode }: TestPorts) {
+    this.#thread = thread;
+    this.nodes = new Map(Object.keys(byNode).map((id) => [id, thread.connect(id)]));
+    const connect = (listener: MessageListener): Promise<RespClient> => connectSubscriber(any, listener);
+    this.channels = new Channels({ connect }, LIMITS.requestTimeoutMs);
+  }
+
+  get ended(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  get #connected(): EmbeddedNode[] {
+    return [...this.nodes.values()].filter(({ id, running }) => running && !this.isolated.has(id));
+  }
+
+  /** Without an id: the first node that runs and is not isolated. Throws CLOSED when there is none. */
+  node(id?: string): EmbeddedNode {
+    this.ended.throwIfAborted();
+    const node = id === undefined ? this.#connected[0] : this.nodes.get(id);
+    if (node === undefined) throw new QuoinError('CLOSED', 'all test nodes are killed or isolated');
+    return node;
+  }
+
+  async call(nodeId: string | undefined, ...call: Parameters<Caller>): ReturnType<Caller> {
+    const node = this.node(nodeId);
+    const answer = node.call(...call);
+    const [, command, args] = call;
+    const connected = this.#connected;
+    // Without a majority a call takes until its timeout, which the clock must not wait for.
+    const isAnswered = connected.includes(node) && 2 * connected.length > this.nodes.size;
+    if (!isAnswered || command === WATCH || command === CHANGED) return await answer;
+    const blocks = command === AWAIT_TURN || (command === TAKE_PLACE && Number(args[3]) > 0);
+    const calls = blocks ? this.#blocked : this.#busy;
+    if (!blocks) this.#busyCalls++;
+    calls.add(answer);
+    try {
+      return await answer;
+    } finally {
+      calls.delete(answer);
+    }
+  }
+
+  /** Returns a handle that ends with this generation. */
+  bucket(name: string, nodeId: string | undefined): EmbeddedBucket {
+    const caller: Caller = (...call) => this.call(nodeId, ...call);
+    return new EmbeddedBucket(name, caller, this.#computations, { clock: this.clock, closing: this.ended });
+  }
+
+  async advance(durationMs: number): Promise<void> {
+    // A job or lock that the test has just begun must be recorded at the old time.
+    await this.#settle();
+    await this.#thread.order({ kind: 'advance', durationMs });
+    this.clock.advance(durationMs);
+    // Blocked calls time out in real time at the node, so they are answered early and then compare with the new time.
+    const blocked = [...this.#blocked];
+    await new Promise<void>(defer);
+    await this.#thread.order({ kind: 'end-waits' });
+    await Promise.allSettled(blocked);
+    await this.#settle();
+  }
+
+  end(reason: string): void {
+    this.#ending.abort(new QuoinError('CLOSED', reason));
+    this.channels.close();
+    for (const id of this.nodes.keys()) this.#thread.disconnect(id, reason);
+  }
+
+  /** Resolves when the application's calls are answered, and their answers have led to no further ones. */
+  async #settle(): Promise<void> {
+    for (let round = 0; round < MAX_SETTLING_ROUNDS; round++) {
+      const callsBefore = this.#busyCalls;
+      await Promise.allSettled(this.#busy);
+      await new Promise<void>(defer);
+      if (this.#busyCalls === callsBefore) return;
+    }
+  }
+}

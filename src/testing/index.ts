@@ -1,0 +1,74 @@
+/**
+ * A real store for each test file. Its nodes run on a thread of their own, with disks and network in memory and a clock that the
+ * test advances. See docs/testing.md.
+ *
+ * ```ts
+ * import { createTestStore } from 'quoin/testing';
+ *
+ * const store = await createTestStore();
+ * await store.bucket().set('session', 'ada', { ttlMs: 60_000 });
+ * await store.clock.advance(60_000);
+ * console.log(await store.bucket().has('session'));
+ * await store.stop();
+ * ```
+ */
+/// <reference types="node" preserve="true" />
+import { QuoinError } from '../base/errors.js';
+import { nearest } from '../base/suggestion.js';
+import type { TestPorts } from './protocol.js';
+import { RunningTestCluster } from './test-cluster.js';
+import { TestThread } from './test-thread.js';
+import type { TestCluster, TestClusterOptions, TestStore, TestStoreOptions } from './types.js';
+
+export type * from './types.js';
+
+const DEFAULT_NODES = 3;
+/** All nodes share one thread, and each is in every group. */
+const MAX_NODES = 7;
+const STORE_OPTIONS = ['buckets', 'preset', 'logger'];
+
+function checkNames(origin: string, options: object, known: readonly string[]): void {
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown === undefined) return;
+  const near = nearest(unknown, known);
+  const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
+  throw new QuoinError('CONFIG_INVALID', `${origin}: ${unknown}: unknown option; ${hint}`);
+}
+
+async function start(
+  origin: string,
+  nodes: number,
+  { buckets = [], preset, logger }: TestStoreOptions,
+): Promise<TestCluster> {
+  if (preset !== undefined && preset !== 'redis')
+    throw new QuoinError('CONFIG_INVALID', `${origin}: preset: must be 'redis', or left out`);
+  const ids = Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
+  const logLevel = logger === undefined ? 'silent' : 'info';
+  // As in `startNode`, members that are undefined are left out.
+  const plain: unknown = JSON.parse(JSON.stringify(buckets));
+  const thread = new TestThread({ origin, ids, buckets: plain, preset, logLevel }, logger);
+  try {
+    return new RunningTestCluster(thread, (await thread.order({ kind: 'start' })) as TestPorts);
+  } catch (error) {
+    await thread.stop();
+    throw error;
+  }
+}
+
+/** Starts a store of one node. Rejects with CONFIG_INVALID for wrong options. */
+export async function createTestStore(options: TestStoreOptions = {}): Promise<TestStore> {
+  checkNames('createTestStore', options, STORE_OPTIONS);
+  return await start('createTestStore', 1, options);
+}
+
+/** Starts a cluster whose nodes a test can kill, restart and isolate. Rejects with CONFIG_INVALID for wrong options. */
+export async function createTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
+  checkNames('createTestCluster', options, [...STORE_OPTIONS, 'nodes']);
+  const { nodes = DEFAULT_NODES } = options;
+  if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_NODES)
+    throw new QuoinError(
+      'CONFIG_INVALID',
+      `createTestCluster: nodes must be a whole number from 1 to ${MAX_NODES}`,
+    );
+  return await start('createTestCluster', nodes, options);
+}

@@ -1,0 +1,85 @@
+/** One test node from its start to its kill: the real node, its Redis server and its host for embedded calls, over a test `Env`. */
+import { RespServer } from '../api/resp/server.js';
+import { QuoinError } from '../base/errors.js';
+import { CallHost } from '../embed/call-host.js';
+import type { FromWorker } from '../embed/protocol.js';
+import { workerLogger } from '../embed/worker-logger.js';
+import { RealRandom } from '../env/real/random.js';
+import { RealWatchdog } from '../env/real/watchdog.js';
+import type { NodeConfiguration } from '../server/configuration/types.js';
+import { createNode } from '../server/create-node.js';
+import type { Node } from '../server/node.js';
+import { ProcessClock } from './env/clock.js';
+import { type DiskImage, MemoryDisk } from './env/disk.js';
+import type { MemoryNetwork } from './env/network.js';
+import { MemoryStore, type StoreImage } from './env/store.js';
+import type { MovableClock } from './movable-clock.js';
+
+/** Shared, because each one creates a context of `node:vm`. */
+const WATCHDOG = new RealWatchdog();
+
+export interface ProcessStart {
+  readonly configuration: NodeConfiguration;
+  readonly time: MovableClock;
+  readonly network: MemoryNetwork;
+  readonly disk: DiskImage;
+  readonly store: StoreImage;
+  /** Sends a message to the test. */
+  readonly post: (message: FromWorker) => void;
+  /** Called when the node has failed, or a client has sent SHUTDOWN. */
+  readonly onEnd: (reason: Error) => void;
+}
+
+export class NodeProcess {
+  readonly node: Node;
+  readonly clock: ProcessClock;
+  readonly resp: RespServer;
+  readonly calls: CallHost;
+  readonly #start: ProcessStart;
+
+  static async start(start: ProcessStart): Promise<NodeProcess> {
+    const { configuration, post } = start;
+    const clock = new ProcessClock(start.time);
+    const node = await createNode(configuration, {
+      env: {
+        clock,
+        random: new RealRandom(),
+        disk: new MemoryDisk(start.disk, clock),
+        network: start.network.attach({ address: configuration.listen.grpc, clock }),
+        watchdog: WATCHDOG,
+      },
+      logger: workerLogger(configuration.log.level, (level, fields, message) =>
+        post({ kind: 'log', level, fields: { node: configuration.node.id, ...fields }, message }),
+      ),
+      openDiskStore: () => new MemoryStore(start.store, clock),
+      onFailed: start.onEnd,
+    });
+    return new NodeProcess(start, node, clock);
+  }
+
+  private constructor(start: ProcessStart, node: Node, clock: ProcessClock) {
+    const { limits, listen } = start.configuration;
+    this.#start = start;
+    this.node = node;
+    this.clock = clock;
+    const onShutdown = (): void => start.onEnd(new QuoinError('CLOSED', 'a client has sent SHUTDOWN'));
+    this.resp = new RespServer({ node, limits, onShutdown });
+    this.resp.state.address = listen.resp;
+    this.calls = new CallHost(node, limits, (packet) => start.post({ kind: 'answers', packet }));
+  }
+
+  /** True when requests are answered without waiting for an election. */
+  get isReady(): boolean {
+    const { node } = this;
+    return node.state().phase === 'serving' && node.obstacles().every(({ isCovered }) => isCovered === true);
+  }
+
+  kill(): void {
+    this.clock.kill();
+    this.#start.network.detach(this.#start.configuration.listen.grpc);
+    for (const { link } of this.resp.state.sessions.values()) link.destroy();
+    // These release the real timers of the servers.
+    this.calls.endWaits();
+    void this.resp.closeConnections();
+  }
+}

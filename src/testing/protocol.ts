@@ -1,0 +1,38 @@
+/** The messages between a test and the thread that runs all its nodes. */
+import type { Packet } from '../embed/packet.js';
+import type { Failure, FromWorker } from '../embed/protocol.js';
+import type { LogLevel } from '../server/configuration/types.js';
+
+export interface TestStart {
+  /** The function that the test has called, for error messages. */
+  readonly origin: string;
+  readonly ids: readonly string[];
+  /** Not yet checked: the thread has the schema. */
+  readonly buckets: unknown;
+  readonly preset: 'redis' | undefined;
+  readonly logLevel: LogLevel;
+}
+
+/** Ports on 127.0.0.1 for the Redis protocol. They stay the same through restarts and resets. */
+export interface TestPorts {
+  /** Leads to the first node that runs and is not isolated. */
+  readonly any: number;
+  readonly byNode: Readonly<Record<string, number>>;
+}
+
+export type Order =
+  | { readonly kind: 'start' | 'reset' | 'heal' | 'leader' | 'end-waits' }
+  | { readonly kind: 'kill' | 'restart' | 'isolate'; readonly node: string }
+  | { readonly kind: 'advance'; readonly durationMs: number };
+
+/** `start` is answered with the ports, `leader` with a node's id. */
+export type OrderResult = TestPorts | string | undefined;
+
+export type ToTestWorker =
+  | { readonly kind: 'calls'; readonly node: string; readonly packet: Packet }
+  | { readonly kind: 'order'; readonly id: number; readonly order: Order };
+
+export type FromTestWorker =
+  | { readonly kind: 'node'; readonly node: string; readonly message: FromWorker }
+  | { readonly kind: 'done'; readonly id: number; readonly result: OrderResult }
+  | { readonly kind: 'failed'; readonly id: number; readonly error: Failure };

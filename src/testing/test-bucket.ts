@@ -1,0 +1,66 @@
+/** A bucket handle that stays valid through resets. Work that takes several calls ends with the generation in which it began. */
+import type { Bytes, ChangeOptions, Transaction, WriteOptions } from '../client/bucket.js';
+import type { Changes, WatchOptions } from '../client/changes.js';
+import type { Work } from '../client/locks/lock.js';
+import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../client/locks/options.js';
+import type { Job } from '../client/locks/schedule.js';
+import { onAbort } from '../client/signals.js';
+import type { ApplicationClock } from '../client/timers.js';
+import { EmbeddedBucket } from '../embed/embedded-bucket.js';
+import type { Generation } from './generation.js';
+
+export class TestBucket extends EmbeddedBucket {
+  readonly #current: () => Generation;
+  readonly #nodeId: string | undefined;
+
+  constructor(name: string, nodeId: string | undefined, current: () => Generation) {
+    const clock: ApplicationClock = {
+      wallMs: () => current().clock.wallMs(),
+      monotonicMs: () => current().clock.monotonicMs(),
+      startTimer: (delayMs, callback) => current().clock.startTimer(delayMs, callback),
+    };
+    super(name, (...call) => current().call(nodeId, ...call), undefined, { clock });
+    this.#current = current;
+    this.#nodeId = nodeId;
+  }
+
+  get #bound(): EmbeddedBucket {
+    return this.#current().bucket(this.name, this.#nodeId);
+  }
+
+  override getOrSet(
+    key: Bytes,
+    compute: () => Bytes | Promise<Bytes>,
+    options?: WriteOptions,
+  ): Promise<Buffer> {
+    return this.#bound.getOrSet(key, compute, options);
+  }
+
+  override transaction<Result>(
+    work: (tx: Transaction) => Promise<Result>,
+    options?: ChangeOptions,
+  ): Promise<Result> {
+    return this.#bound.transaction(work, options);
+  }
+
+  override lock<Result>(name: Bytes, work: Work<Result>, options?: LockOptions): Promise<Result> {
+    return this.#bound.lock(name, work, options);
+  }
+
+  override elect<Result>(name: Bytes, work: Work<Result>, options?: ElectionOptions): Promise<Result> {
+    return this.#bound.elect(name, work, options);
+  }
+
+  /** The loop ends without an error, which would fail whichever test runs next. */
+  override watch(options?: WatchOptions): Changes {
+    const changes = this.#bound.watch(options);
+    onAbort(this.#current().ended, () => void changes.return?.());
+    return changes;
+  }
+
+  override once(name: string, times: string, job: Job, options?: JobOptions): ScheduledJob {
+    const scheduled = this.#bound.once(name, times, job, options);
+    onAbort(this.#current().ended, () => void scheduled.stop());
+    return scheduled;
+  }
+}

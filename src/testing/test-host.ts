@@ -1,0 +1,143 @@
+/** The nodes' side of a test store: owns the ports and the clients' connections, and carries out the test's orders. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { setTimeout as delay, setImmediate as nextIteration } from 'node:timers/promises';
+import { SOCKET_OPTIONS } from '../api/resp/server.js';
+import { REDIS_DATABASES } from '../base/databases.js';
+import type { Packet } from '../embed/packet.js';
+import type { FromWorker } from '../embed/protocol.js';
+import { checkConfiguration } from '../server/configuration/index.js';
+import type { NodeConfiguration } from '../server/configuration/types.js';
+import { NodeSet } from './node-set.js';
+import type { Order, OrderResult, TestPorts, TestStart } from './protocol.js';
+import { RedisRelay } from './redis-relay.js';
+
+/** A connection that still waits for replies after this many checks is closed by a reset. */
+const MAX_DRAIN_CHECKS = 200;
+
+function configure(
+  { origin, ids, buckets, preset, logLevel }: TestStart,
+  { byNode }: TestPorts,
+): NodeConfiguration[] {
+  // No socket is opened for these: the nodes' network is in memory.
+  const peers = ids.map((_, index) => `127.0.0.1:${index + 1}`);
+  return ids.map((id, index) =>
+    checkConfiguration(
+      {
+        node: { id, dataDir: `/${id}` },
+        listen: { resp: `127.0.0.1:${byNode[id]}`, http: '127.0.0.1:0', grpc: peers[index] },
+        // Every node is in every group, so a majority of the nodes is a majority everywhere.
+        cluster: {
+          join: ids.length === 1 ? [] : peers,
+          replicas: ids.length,
+          ...(preset === 'redis' && { databases: REDIS_DATABASES }),
+        },
+        storage: { scrubInterval: 'never', syncStrategy: 'blocking' },
+        log: { level: logLevel },
+        buckets,
+      },
+      origin,
+    ),
+  );
+}
+
+export class TestHost {
+  readonly #start: TestStart;
+  readonly #post: (node: string, message: FromWorker) => void;
+  readonly #relays = new Set<RedisRelay>();
+  #configurations: readonly NodeConfiguration[] = [];
+  #nodes: NodeSet;
+  /** The nodes for the next reset, which start while the test runs. */
+  #spare: Promise<NodeSet> | undefined;
+
+  constructor(start: TestStart, post: (node: string, message: FromWorker) => void) {
+    this.#start = start;
+    this.#post = post;
+    this.#nodes = new NodeSet([], post);
+  }
+
+  wallMs(): number {
+    return this.#nodes.time.wallMs();
+  }
+
+  receive(node: string, packet: Packet): void {
+    this.#nodes.find(node)?.calls.receive(packet);
+  }
+
+  async carryOut(order: Order): Promise<OrderResult> {
+    const nodes = this.#nodes;
+    switch (order.kind) {
+      case 'start':
+        return await this.#open();
+      case 'leader':
+        return await nodes.leader();
+      case 'reset':
+        await this.#reset();
+        break;
+      case 'advance':
+        await nodes.advance(order.durationMs);
+        break;
+      case 'kill':
+        nodes.kill(order.node);
+        break;
+      case 'restart':
+        await nodes.restart(order.node);
+        break;
+      case 'isolate':
+        nodes.isolate(order.node);
+        for (const relay of this.#relays)
+          if (relay.nodeId === undefined && relay.isServedBy(order.node)) relay.close();
+        break;
+      case 'heal':
+        await nodes.heal();
+        break;
+      case 'end-waits':
+        for (const { calls } of nodes.running) calls.endWaits();
+        break;
+    }
+    return undefined;
+  }
+
+  async #open(): Promise<TestPorts> {
+    const { ids } = this.#start;
+    const any = await this.#listen(undefined);
+    const byNode: Record<string, number> = {};
+    for (const id of ids) byNode[id] = ids.length === 1 ? any : await this.#listen(id);
+    this.#configurations = configure(this.#start, { any, byNode });
+    await this.#reset();
+    return { any, byNode };
+  }
+
+  /** The port stays open until the thread ends. */
+  async #listen(nodeId: string | undefined): Promise<number> {
+    const server = createServer(SOCKET_OPTIONS, (socket) => {
+      const relay = new RedisRelay(socket, nodeId);
+      this.#relays.add(relay);
+      socket.once('close', () => this.#relays.delete(relay));
+      relay.attach(this.#nodes.find(nodeId));
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    return (server.address() as AddressInfo).port;
+  }
+
+  async #reset(): Promise<void> {
+    const fresh = await (this.#spare ?? this.#startNodes());
+    const drainAll = (): boolean => [...this.#relays].map((relay) => relay.drain()).every(Boolean);
+    for (let check = 0; !drainAll() && check < MAX_DRAIN_CHECKS; check++) await delay(1);
+    const old = this.#nodes;
+    this.#nodes = fresh;
+    for (const relay of this.#relays) relay.attach(fresh.find(relay.nodeId));
+    old.killAll();
+    // The reply to the test leaves first. A failure is reported by the next reset.
+    this.#spare = nextIteration().then(() => this.#startNodes());
+    this.#spare.catch(() => undefined);
+  }
+
+  async #startNodes(): Promise<NodeSet> {
+    const nodes: NodeSet = new NodeSet(this.#configurations, (node, message) => {
+      if (nodes === this.#nodes) this.#post(node, message);
+    });
+    await nodes.start();
+    return nodes;
+  }
+}

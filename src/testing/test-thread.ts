@@ -1,0 +1,104 @@
+/**
+ * The test's side of the nodes' thread. Each node appears as an `EmbeddedNode`, so calls behave as they do in production.
+ *
+ * Invariant: every order and every call settles, even when the thread dies.
+ */
+import { EventEmitter } from 'node:events';
+import type { Worker } from 'node:worker_threads';
+import { QuoinError } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
+import { EmbeddedNode, type NodeThread } from '../embed/embedded-node.js';
+import type { FromWorker, ToWorker } from '../embed/protocol.js';
+import { startWorker } from '../embed/start-worker.js';
+import { defaultConfiguration } from '../server/configuration/types.js';
+import type { FromTestWorker, Order, OrderResult, TestStart, ToTestWorker } from './protocol.js';
+
+/** One node's share of the thread. */
+class NodeChannel extends EventEmitter implements NodeThread {
+  readonly postMessage: NodeThread['postMessage'];
+
+  constructor(postMessage: NodeThread['postMessage']) {
+    super();
+    this.postMessage = postMessage;
+  }
+
+  async terminate(): Promise<void> {
+    this.emit('exit');
+  }
+}
+
+export class TestThread {
+  readonly #worker: Worker;
+  readonly #logger: Logger | undefined;
+  readonly #channels = new Map<string, NodeChannel>();
+  readonly #orders = new Map<number, { resolve(result: OrderResult): void; reject(error: Error): void }>();
+  #nextOrder = 1;
+  #failure: QuoinError | undefined;
+
+  constructor(start: TestStart, logger: Logger | undefined) {
+    this.#logger = logger;
+    this.#worker = startWorker('testing/worker.js', 'quoin test', start);
+    this.#worker.on('message', (message: FromTestWorker) => this.#receive(message));
+    this.#worker.on('error', (cause: Error) =>
+      this.#fail(
+        new QuoinError('INTERNAL', `the thread of the test nodes died: ${cause.message}`, { cause }),
+      ),
+    );
+    this.#worker.on('exit', () =>
+      this.#fail(new QuoinError('INTERNAL', 'the thread of the test nodes exited')),
+    );
+  }
+
+  order(order: Order): Promise<OrderResult> {
+    if (this.#failure !== undefined) return Promise.reject(this.#failure);
+    return new Promise((resolve, reject) => {
+      const id = this.#nextOrder++;
+      this.#orders.set(id, { resolve, reject });
+      this.#worker.postMessage({ kind: 'order', id, order } satisfies ToTestWorker);
+    });
+  }
+
+  /** Returns a handle on the node's current process. */
+  connect(id: string): EmbeddedNode {
+    const channel = new NodeChannel((message: ToWorker, transfer = []) => {
+      if (message.kind === 'calls')
+        this.#worker.postMessage({ ...message, node: id } satisfies ToTestWorker, [...transfer]);
+    });
+    this.#channels.set(id, channel);
+    const defaults = defaultConfiguration();
+    return new EmbeddedNode({ ...defaults, node: { ...defaults.node, id } }, { startThread: () => channel });
+  }
+
+  /** Rejects the calls that are in flight at a node, and all later ones through the same handle. */
+  disconnect(id: string, reason: string): void {
+    this.#deliver(id, { kind: 'failed', error: { code: 'CLOSED', message: reason } });
+  }
+
+  async stop(): Promise<void> {
+    this.#fail(new QuoinError('CLOSED', 'the test store was stopped'));
+    await this.#worker.terminate();
+  }
+
+  #receive(message: FromTestWorker): void {
+    if (message.kind === 'node') {
+      this.#deliver(message.node, message.message);
+      return;
+    }
+    const order = this.#orders.get(message.id);
+    this.#orders.delete(message.id);
+    if (message.kind === 'done') order?.resolve(message.result);
+    else order?.reject(new QuoinError(message.error.code, message.error.message, message.error));
+  }
+
+  #deliver(id: string, message: FromWorker): void {
+    if (message.kind === 'log') this.#logger?.[message.level](message.fields, message.message);
+    else this.#channels.get(id)?.emit('message', message);
+  }
+
+  #fail(error: QuoinError): void {
+    this.#failure ??= error;
+    for (const id of this.#channels.keys()) this.disconnect(id, error.message);
+    for (const order of this.#orders.values()) order.reject(error);
+    this.#orders.clear();
+  }
+}

@@ -1,0 +1,65 @@
+/** The public types of `quoin/testing`. */
+import type { Logger } from '../base/logger.js';
+import type { Bucket } from '../client/bucket.js';
+import type { Messaging } from '../client/channels.js';
+import type { HandleOptions } from '../client/near-cache/options.js';
+import type { BucketOptions } from '../embed/start.js';
+
+export interface TestStoreOptions {
+  /** Buckets in addition to the built-in ones. They exist again, empty, after each reset. */
+  readonly buckets?: readonly BucketOptions[];
+  /** `redis`: databases 0 to 15 as in Redis, instead of the built-in buckets. */
+  readonly preset?: 'redis';
+  /** Gets the nodes' log lines of level `info` and above. Default: they are dropped. */
+  readonly logger?: Logger;
+}
+
+export interface TestClusterOptions extends TestStoreOptions {
+  /** From 1 to 7. Their ids are `n1`, `n2` and so on. Default: 3. */
+  readonly nodes?: number;
+}
+
+/** Real time, plus all that the test has added since the last reset. */
+export interface TestClock {
+  /** Milliseconds since 1970. */
+  now(): number;
+  /**
+   * Jumps ahead: keys expire, leases and waits run out, and jobs that are due run. Resolves when the calls that follow from it
+   * have been answered.
+   */
+  advance(durationMs: number): Promise<void>;
+}
+
+export interface TestStore extends Messaging {
+  /** `redis://127.0.0.1:PORT`, for Redis clients. It does not change until `stop`. */
+  readonly url: string;
+  readonly clock: TestClock;
+  /** Returns a handle on a bucket, which stays valid through resets. */
+  bucket(name?: string, options?: HandleOptions): Bucket;
+  /** Replaces the store by a new one. Watches, locks, jobs and blocked calls end; Redis clients stay connected. */
+  reset(): Promise<void>;
+  /** Ends the store and closes its connections. */
+  stop(): Promise<void>;
+}
+
+/** One node of a test cluster. Unlike the cluster's own, its `url` and handles do not fail over. */
+export interface TestNode {
+  readonly id: string;
+  readonly url: string;
+  bucket(name?: string, options?: HandleOptions): Bucket;
+}
+
+/** Its `url` and handles use the first node that runs and is not isolated. A reset also undoes all faults. */
+export interface TestCluster extends TestStore {
+  readonly nodes: readonly TestNode[];
+  /** Resolves to the id of the node that leads the bucket `default`, after any election. Rejects with NO_LEADER without a majority. */
+  leader(): Promise<string>;
+  /** Ends a node at once, as SIGKILL does. It keeps its disk. */
+  kill(id: string): Promise<void>;
+  /** Starts a node again from its disk, after killing it if it runs. With a majority, it resolves when requests are answered. */
+  restart(id: string): Promise<void>;
+  /** Cuts a node off from all other nodes. Its own clients still reach it. */
+  isolate(id: string): Promise<void>;
+  /** Reconnects all isolated nodes. With a majority, it resolves when requests are answered. */
+  heal(): Promise<void>;
+}
