@@ -34,6 +34,7 @@ export type {
 } from './client/bucket.js';
 export type * from './client/collections/stream-types.js';
 export type * from './client/collections/types.js';
+export type { BucketOptions } from './client/create-bucket.js';
 export type {
   ElectionOptions,
   HeldLock,
@@ -48,4 +49,4 @@ export type { ChannelEvent, SubscribeOptions, Subscription } from './client/subs
 export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
 export { EmbeddedNode } from './embed/embedded-node.js';
 export type { NodeAddresses } from './embed/protocol.js';
-export { type BucketOptions, type StartNodeOptions, startNode } from './embed/start.js';
+export { type StartNodeOptions, startNode } from './embed/start.js';

@@ -3,14 +3,12 @@
  *
  * Kubernetes keeps the volume of a pod after scaling down, and also restarts a container that has ended because its node was removed. The
  * pod's UID tells the two apart: only a new pod joins again, so a restart does not undo a removal.
- *
- * Invariant: the data directory is moved only after the cluster itself has said that the node is no member.
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { formatAddress, splitAddress } from '../base/address.js';
-import { asError, QuoinError } from '../base/errors.js';
+import { asError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import { isRemoval, prepareRejoin } from '../embed/rejoin.js';
 import type { NodeConfiguration } from '../server/configuration/index.js';
 
 const READY_POLL_MS = 100;
@@ -25,22 +23,9 @@ export interface RejoinOptions {
   readonly isReady: () => boolean;
 }
 
-/** The address at which the other nodes reach this one. */
-export function toPeerAddress({ advertise, listen }: NodeConfiguration): string {
-  return formatAddress(advertise, splitAddress(listen.grpc).port);
-}
-
-/** Keeps the latest old directory only, so that repeated scaling does not fill the volume. */
-function moveAside(directory: string): void {
-  if (!existsSync(directory)) return;
-  rmSync(`${directory}.removed`, { recursive: true, force: true });
-  renameSync(directory, `${directory}.removed`);
-}
-
 export async function runWithRejoin(options: RejoinOptions): Promise<void> {
   const { instance, configuration, logger, run, isReady } = options;
-  const { node, storage, cluster } = configuration;
-  const dataDir = resolve(node.dataDir);
+  const dataDir = resolve(configuration.node.dataDir);
   // The file names the last instance that was a member.
   const path = `${dataDir}.instance`;
   let isMember = existsSync(path) && readFileSync(path, 'utf8') === instance;
@@ -60,15 +45,10 @@ export async function runWithRejoin(options: RejoinOptions): Promise<void> {
   try {
     await run(configuration);
   } catch (error) {
-    // Without its own address among the contacts the node cannot form a second cluster.
-    const join = cluster.join.filter((address) => address !== toPeerAddress(configuration));
-    const wasRemoved = error instanceof QuoinError && error.code === 'NODE_REMOVED';
-    if (!wasRemoved || isMember || join.length === 0) throw error;
-    if (storage.mirrorDir !== undefined) moveAside(resolve(storage.mirrorDir));
-    moveAside(dataDir);
+    const rejoining = isRemoval(error) && !isMember ? prepareRejoin(configuration, logger) : undefined;
+    if (rejoining === undefined) throw error;
     recordMembership();
-    logger.warn({ oldData: `${dataDir}.removed` }, 'this node was removed earlier, and joins as a new node');
-    await run({ ...configuration, cluster: { ...cluster, join } });
+    await run(rejoining);
   } finally {
     clearInterval(polling);
   }

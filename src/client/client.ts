@@ -17,6 +17,7 @@ import type { Bucket } from './bucket.js';
 import { Caller, MAX_INFLIGHT } from './caller.js';
 import { ClusterPlaces } from './channel-places.js';
 import { Channels, type Messaging } from './channels.js';
+import { type BucketCreator, requestBucket } from './create-bucket.js';
 import { KeyBucket } from './key-bucket.js';
 import { KnownOptions } from './known-options.js';
 import { type Login, NOBODY } from './login.js';
@@ -70,7 +71,7 @@ const OPTIONS = new KnownOptions<ConnectOptions>('connect', {
 const TLS_OPTIONS = new KnownOptions<TlsOptions>('connect: tls', { ca: true, cert: true, key: true });
 
 /** A connection to a cluster. It keeps no process alive; `close` ends it at once. */
-export interface Client extends Messaging {
+export interface Client extends Messaging, BucketCreator {
   /**
    * A handle on a bucket (default: the one in the path of a Redis address, else `default`). Whether the bucket exists shows with the first call. Throws WRONG_ARGUMENTS
    * for an invalid bucket name or options.
@@ -163,6 +164,10 @@ export function connect(options: ConnectOptions): Client {
   return {
     bucket: (name = defaultBucket, handling) =>
       nearCaches.handleOf(new KeyBucket(checkBucketName(name), caller), handling),
+    createBucket: async (policy, { signal } = {}) => {
+      await requestBucket(caller, policy, signal);
+      return new KeyBucket(policy.name, caller);
+    },
     publish: (channel, message) => channels.publish(channel, message),
     subscribe: (channel, subscribing) => channels.subscribe(channel, subscribing),
     close: () => {

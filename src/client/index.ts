@@ -22,6 +22,7 @@ export type {
 export { type Client, type ConnectOptions, connect } from './client.js';
 export type * from './collections/stream-types.js';
 export type * from './collections/types.js';
+export type { BucketOptions } from './create-bucket.js';
 export type {
   ElectionOptions,
   HeldLock,

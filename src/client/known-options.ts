@@ -8,7 +8,8 @@ import { nearest } from '../base/suggestion.js';
 const MOST_WARNINGS = 100;
 const warned = new Set<string>();
 
-function warn(message: string): void {
+/** Emits a process warning, once for each message. */
+export function warn(message: string): void {
   if (warned.has(message) || warned.size === MOST_WARNINGS) return;
   warned.add(message);
   const runtime: { readonly process?: Partial<NodeJS.Process> } = globalThis;

@@ -1,5 +1,7 @@
 /** Changes of the cluster map's nodes. */
 
+import { isEphemeralId } from '../base/ephemeral-ids.js';
+import { levelOf } from '../base/levels.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { MAX_ORDINALS } from '../protocol/time/hybrid-clock.js';
 import {
@@ -59,7 +61,7 @@ export function configureNode(map: ClusterMap, own: NodeDescription): ChangeResu
   if (isConfiguredAs(map, known, own)) return { answer: { ok: true, node: known } };
   const node = asConfigured(known, own);
   const nodes = map.nodes.map((candidate) => (candidate === known ? node : candidate));
-  return refusedAsLast(nodes, id) ?? { answer: { ok: true, node }, changed: rearranged(map, nodes) };
+  return refusedAsLast(map, nodes, id) ?? { answer: { ok: true, node }, changed: rearranged(map, nodes) };
 }
 
 function withNode(map: ClusterMap, before: NodeDescription, after: NodeDescription): ChangeResult {
@@ -120,7 +122,14 @@ function placedText({ id, zone, weight, virtualNodes, positions }: NodeDescripti
 }
 
 /** Refuses a change that would leave the cluster without a node that stores data, or without one that answers clients. */
-function refusedAsLast(nodes: readonly NodeDescription[], id: NodeId): ChangeResult | undefined {
+function refusedAsLast(
+  map: ClusterMap,
+  all: readonly NodeDescription[],
+  id: NodeId,
+): ChangeResult | undefined {
+  // Ephemeral nodes can vanish at any time, so from level 2 on they do not count.
+  const nodes = levelOf(map) < 2 ? all : all.filter((node) => !isEphemeralId(node.id));
+  if (levelOf(map) >= 2 && isEphemeralId(id)) return undefined;
   if (!nodes.some(storesData)) {
     const others = nodes.some(keepsLogs) ? '; nodes with the role log hold no data' : '';
     return refused('LAST_NODE', `node '${id}' is the last one that stores data${others}`);
@@ -136,7 +145,9 @@ export function removeNode(map: ClusterMap, id: NodeId): ChangeResult {
   if (node.leaving === true) return { answer: { ok: true, node } };
   const left = { ...node, leaving: true };
   const nodes = map.nodes.map((candidate) => (candidate === node ? left : candidate));
-  return refusedAsLast(nodes, id) ?? { answer: { ok: true, node: left }, changed: rearranged(map, nodes) };
+  return (
+    refusedAsLast(map, nodes, id) ?? { answer: { ok: true, node: left }, changed: rearranged(map, nodes) }
+  );
 }
 
 export function giveUpNode(map: ClusterMap, id: NodeId): ChangeResult {

@@ -9,9 +9,10 @@ import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
 import { checkBucketName } from '../client/arguments.js';
-import type { Bucket, Bytes } from '../client/bucket.js';
+import type { Bucket, Bytes, CallOptions } from '../client/bucket.js';
 import { Channels, type Messaging } from '../client/channels.js';
 import { Computations } from '../client/computations.js';
+import type { BucketCreator, BucketOptions } from '../client/create-bucket.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import type { SubscribeOptions, Subscription } from '../client/subscription.js';
@@ -29,7 +30,7 @@ import { type Caller, EmbeddedBucket } from './embedded-bucket.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { EmbeddedPlaces } from './embedded-places.js';
 import { addressesFrom, freeAddresses } from './ports.js';
-import { type BucketOptions, configurationOf, type StartNodeOptions } from './start.js';
+import { configurationOf, type StartNodeOptions } from './start.js';
 import { TemporaryDirectory } from './temporary-directory.js';
 
 const MAX_NODES = 32;
@@ -54,7 +55,7 @@ export interface StartClusterOptions {
    */
   readonly preset?: 'redis';
   /**
-   * Created when the cluster forms, in addition to `default`, `raft` (both raft, lmdb) and `quorum` (quorum, lmdb), unless they
+   * Created when they are missing, in addition to `default`, `raft` (both raft, lmdb) and `quorum` (quorum, lmdb), unless they
    * describe these.
    */
   readonly buckets?: readonly BucketOptions[];
@@ -72,7 +73,7 @@ export interface StartClusterOptions {
 }
 
 /** Several nodes in one process. */
-export class EmbeddedCluster implements Messaging {
+export class EmbeddedCluster implements Messaging, BucketCreator {
   readonly nodes: readonly EmbeddedNode[];
   readonly #temporary: TemporaryDirectory | undefined;
   readonly #computations = new Computations();
@@ -99,6 +100,13 @@ export class EmbeddedCluster implements Messaging {
     };
     const bucket = new EmbeddedBucket(checkBucketName(name), caller, this.#computations);
     return this.#nearCaches.handleOf(bucket, options);
+  }
+
+  async createBucket(policy: BucketOptions, options?: CallOptions): Promise<Bucket> {
+    const node = this.nodes.find(({ running }) => running);
+    if (node === undefined) throw new QuoinError('CLOSED', 'no node of the cluster runs');
+    await node.createBucket(policy, options);
+    return this.bucket(policy.name);
   }
 
   publish(channel: string, message: Bytes): Promise<number> {
@@ -235,8 +243,9 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   const nodes: EmbeddedNode[] = [];
   const cluster = new EmbeddedCluster(nodes, temporary, first?.security);
   try {
+    const wantedBuckets = options.buckets?.map(({ name }) => name);
     for (const configuration of configurations(directory))
-      nodes.push(new EmbeddedNode(configuration, { logger }));
+      nodes.push(new EmbeddedNode(configuration, { logger, wantedBuckets }));
     await Promise.all(nodes.map((node) => node.ready(readyTimeoutMs)));
     return cluster;
   } catch (error) {

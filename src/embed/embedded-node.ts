@@ -2,7 +2,7 @@
  * A node inside an application: runs on a worker thread of its own; calls are sent to it in batches, one message a turn.
  *
  * States: starting → started (its servers are open) → ready (every group has a leader, and the node has caught up) → ended. It
- * ends when it is told to stop, when a client sends SHUTDOWN, when it fails, or when its thread dies.
+ * ends when it is told to stop, when it has left its cluster, when a client sends SHUTDOWN, when it fails, or when its thread dies.
  *
  * Invariants:
  * - every call settles, with an answer or with an error, even when the thread dies. A write that was sent and not answered ends
@@ -15,11 +15,14 @@ import { LIMITS } from '../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../base/logger.js';
 import { unexpectedError } from '../base/unexpected-error.js';
 import { checkBucketName } from '../client/arguments.js';
-import type { Bucket, Bytes } from '../client/bucket.js';
+import type { Bucket, Bytes, CallOptions } from '../client/bucket.js';
 import { Channels, type Messaging } from '../client/channels.js';
 import { Computations } from '../client/computations.js';
+import { type BucketCreator, type BucketOptions, toPolicyJson } from '../client/create-bucket.js';
+import { warn } from '../client/known-options.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
+import { unlessAborted } from '../client/signals.js';
 import type { SubscribeOptions, Subscription } from '../client/subscription.js';
 import { defer } from '../client/timers.js';
 import { RealClock } from '../env/real/clock.js';
@@ -37,8 +40,9 @@ import {
   isWrite,
   readAnswers,
 } from './packet.js';
-import type { Failure, FromWorker, NodeAddresses, ToWorker, WorkerStart } from './protocol.js';
+import type { Failure, FromWorker, NodeAddresses, NodeRequest, ToWorker, WorkerStart } from './protocol.js';
 import { startWorker } from './start-worker.js';
+import type { TemporaryDirectory } from './temporary-directory.js';
 
 /** A node that is told to stop hands leadership over and closes its files, which takes far less time than this. */
 const STOP_TIMEOUT_MS = 30_000;
@@ -57,6 +61,9 @@ export interface NodeThread {
 export interface EmbeddedNodeOptions {
   /** Gets the node's log lines of `log.level` and above. Default: they are dropped. */
   readonly logger?: Logger | undefined;
+  readonly wantedBuckets?: WorkerStart['wantedBuckets'];
+  /** The data directory of an ephemeral node, which is removed when the node ends. */
+  readonly temporary?: TemporaryDirectory;
   readonly startThread?: (start: WorkerStart) => NodeThread;
   readonly stopTimeoutMs?: number;
 }
@@ -74,7 +81,7 @@ interface Waiting {
 
 const errorOf = ({ code, message, remedy }: Failure): QuoinError => new QuoinError(code, message, { remedy });
 
-export class EmbeddedNode implements Messaging {
+export class EmbeddedNode implements Messaging, BucketCreator {
   readonly id: string;
   readonly dataDir: string;
   /** Resolves when the node has ended: with undefined when that was requested, otherwise with the reason. Never rejects. */
@@ -92,6 +99,13 @@ export class EmbeddedNode implements Messaging {
   #nextId = 1;
   #addresses: NodeAddresses | undefined;
   #ready = false;
+  #hasLeft = false;
+  #wait: { readonly reason: string | undefined; readonly isLasting: boolean } = {
+    reason: 'the node is starting',
+    isLasting: false,
+  };
+  /** The number of calls of `ready` and `leave` that wait without a time limit. */
+  #unlimitedWaits = 0;
   #stopping = false;
   /** Why there will be no more answers. */
   #failure: QuoinError | undefined;
@@ -111,13 +125,20 @@ export class EmbeddedNode implements Messaging {
     );
     this.#stopTimeoutMs = options.stopTimeoutMs ?? STOP_TIMEOUT_MS;
     const logLevel = options.logger === undefined ? 'silent' : configuration.log.level;
-    const thread = (options.startThread ?? startNodeThread)({ configuration, logLevel });
+    const { wantedBuckets, temporary } = options;
+    const thread = (options.startThread ?? startNodeThread)({ configuration, logLevel, wantedBuckets });
     this.#thread = thread;
     thread.on('message', (message) => this.#receive(message));
     thread.on('messageerror', (error) => this.#fail(crash(error)));
     thread.on('error', (error) => this.#fail(crash(error)));
     this.ended = new Promise((resolve) => {
-      thread.on('exit', () => resolve(this.#exit()));
+      thread.on('exit', () => {
+        const reason = this.#exit();
+        const done = (): void => resolve(reason);
+        // A directory that cannot be removed now is removed when the process ends.
+        if (temporary === undefined) done();
+        else temporary.remove().then(done, done);
+      });
     });
   }
 
@@ -133,6 +154,11 @@ export class EmbeddedNode implements Messaging {
     return this.#failure === undefined && !this.#stopping;
   }
 
+  /** Why `ready()` or `leave()` has not resolved, as text for people. Undefined: nothing is in the way. */
+  get waitingFor(): string | undefined {
+    return this.running ? this.#wait.reason : undefined;
+  }
+
   /** Resolves when the servers are open (the cluster may still be forming); rejects when the node cannot start. */
   async started(): Promise<void> {
     await this.#until(() => this.#addresses !== undefined, undefined);
@@ -140,10 +166,37 @@ export class EmbeddedNode implements Messaging {
 
   /**
    * Resolves when every group has a leader: requests are answered from now on. Rejects when the node ends before, and with
-   * TIMEOUT when that takes longer than `timeoutMs` (default: no limit).
+   * TIMEOUT, which says what is missing, when that takes longer than `timeoutMs` (default: no limit).
    */
   async ready(timeoutMs?: number): Promise<void> {
-    await this.#until(() => this.#ready, timeoutMs);
+    const waiting = this.#until(() => this.#ready, timeoutMs);
+    await (Number.isFinite(timeoutMs) ? waiting : this.#warnWhile(waiting));
+  }
+
+  async createBucket(policy: BucketOptions, { signal }: CallOptions = {}): Promise<Bucket> {
+    await this.#request({ kind: 'create-bucket', policy: toPolicyJson(policy) }, signal);
+    return this.bucket(policy.name);
+  }
+
+  /**
+   * Hands the node's data to the other nodes and leaves the cluster. Resolves when the node holds nothing and has stopped; until
+   * then it answers calls. Rejects with LAST_NODE when no other node would store data or answer clients, and the node keeps running.
+   * An abort ends the wait, but not a removal that the cluster has already decided.
+   */
+  async leave({ signal }: CallOptions = {}): Promise<void> {
+    const leaving = async (): Promise<void> => {
+      try {
+        await this.#request({ kind: 'leave' }, signal);
+      } catch (error) {
+        // The node's removal can end it before it replies.
+        const mayHaveLeft =
+          error instanceof QuoinError && ['SHUTTING_DOWN', 'NODE_REMOVED'].includes(error.code);
+        if (this.running && !mayHaveLeft) throw error;
+      }
+      await this.ended;
+      if (!this.#hasLeft) throw this.#closed();
+    };
+    await this.#warnWhile(signal === undefined ? leaving() : unlessAborted(leaving(), signal));
   }
 
   /** A handle on a bucket. The first call shows whether the bucket exists. Throws WRONG_ARGUMENTS for an invalid name or options. */
@@ -204,6 +257,40 @@ export class EmbeddedNode implements Messaging {
     });
   }
 
+  async #request(request: NodeRequest, signal: AbortSignal | undefined): Promise<void> {
+    signal?.throwIfAborted();
+    if (!this.running) throw this.#closed();
+    if (this.#waiting.size >= LIMITS.maxInflightRequestsPerGroup)
+      throw new QuoinError('OVERLOADED', 'too many calls are in flight');
+    const id = this.#nextId++;
+    const reply = new Promise<Answered>((resolve, reject) => {
+      this.#waiting.set(id, { resolve, reject, isWrite: true, sizeBytes: 0, sent: true });
+    });
+    this.#post({ kind: 'request', id, request });
+    try {
+      await (signal === undefined ? reply : unlessAborted(reply, signal));
+    } finally {
+      if (this.#waiting.has(id)) this.#post({ kind: 'cancel', id });
+    }
+  }
+
+  /** Without a logger and a time limit, a wait that does not end would leave the application without any hint. */
+  async #warnWhile(waiting: Promise<void>): Promise<void> {
+    this.#unlimitedWaits++;
+    this.#warnOfWait();
+    try {
+      await waiting;
+    } finally {
+      this.#unlimitedWaits--;
+    }
+  }
+
+  #warnOfWait(): void {
+    const { reason, isLasting } = this.#wait;
+    if (isLasting && this.#unlimitedWaits > 0 && this.#logger === SILENT_LOGGER)
+      warn(`node ${this.id} ${this.#ready ? 'cannot leave' : 'is not ready'} yet: ${reason}`);
+  }
+
   #flush(): void {
     if (this.#calls.empty || this.#failure !== undefined) return;
     const packet = this.#calls.take();
@@ -220,11 +307,27 @@ export class EmbeddedNode implements Messaging {
     switch (message.kind) {
       case 'started':
         this.#addresses = message.addresses;
+        this.#ready = false;
         this.#notify();
         return;
       case 'ready':
         this.#ready = true;
         this.#notify();
+        return;
+      case 'waiting':
+        this.#wait = message;
+        this.#warnOfWait();
+        return;
+      case 'reply':
+        if (message.error === undefined) this.#answers.value(message.id, null);
+        else this.#answers.error(message.id, message.error);
+        return;
+      case 'warning':
+        warn(message.message);
+        return;
+      case 'left':
+        this.#hasLeft = true;
+        this.#channels.close();
         return;
       case 'answers':
         readAnswers(message.packet, this.#answers);
@@ -310,9 +413,10 @@ export class EmbeddedNode implements Messaging {
         else if (this.#failure !== undefined) settle(this.#failure);
         else if (this.#stopping) settle(this.#closed());
       };
-      const timer = CLOCK.setTimer(timeoutMs, () =>
-        settle(new QuoinError('TIMEOUT', `node ${this.id} was not ready within ${timeoutMs} ms`)),
-      );
+      const timer = CLOCK.setTimer(timeoutMs, () => {
+        const reason = this.#wait.reason === undefined ? '' : `: ${this.#wait.reason}`;
+        settle(new QuoinError('TIMEOUT', `node ${this.id} was not ready within ${timeoutMs} ms${reason}`));
+      });
       this.#listeners.add(look);
       look();
     });

@@ -12,6 +12,8 @@ export interface WorkerStart {
   readonly configuration: NodeConfiguration;
   /** Log lines of at least this level are sent to the application; 'silent': none. */
   readonly logLevel: LogLevel;
+  /** The names of the buckets that the application has listed. The node creates the missing ones before it is ready. */
+  readonly wantedBuckets?: readonly string[] | undefined;
 }
 
 export interface Failure {
@@ -20,11 +22,28 @@ export interface Failure {
   readonly remedy?: string | undefined;
 }
 
-export type ToWorker = { readonly kind: 'calls'; readonly packet: Packet } | { readonly kind: 'stop' };
+/** A request about the cluster. The reply to `leave` comes when the removal is decided. */
+export type NodeRequest =
+  | { readonly kind: 'create-bucket'; readonly policy: unknown }
+  | { readonly kind: 'leave' };
+
+export type ToWorker =
+  | { readonly kind: 'calls'; readonly packet: Packet }
+  | { readonly kind: 'request'; readonly id: number; readonly request: NodeRequest }
+  | { readonly kind: 'cancel'; readonly id: number }
+  | { readonly kind: 'stop' };
 
 export type FromWorker =
+  /** Sent again when the node joins its cluster as a new node. */
   | { readonly kind: 'started'; readonly addresses: NodeAddresses }
   | { readonly kind: 'ready' }
+  /** Why the node is not ready, or has not left. `isLasting`: the reason has not changed for an unusually long time. */
+  | { readonly kind: 'waiting'; readonly reason: string | undefined; readonly isLasting: boolean }
+  | { readonly kind: 'reply'; readonly id: number; readonly error?: Failure }
+  /** A mistake in the options, which must be seen even without a logger. */
+  | { readonly kind: 'warning'; readonly message: string }
+  /** The node has left the cluster as requested, and stops. */
+  | { readonly kind: 'left' }
   | { readonly kind: 'answers'; readonly packet: Packet }
   | { readonly kind: 'log'; readonly level: LogMethod; readonly fields: LogFields; readonly message: string }
   /** The last message of a node that could not start or had to stop. */

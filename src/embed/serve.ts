@@ -105,7 +105,8 @@ async function createNodeWithRoom(
   }
 }
 
-export interface ServeOptions extends Pick<NodeDependencies, 'acceptsCopy' | 'skippedCommands'> {
+export interface ServeOptions
+  extends Pick<NodeDependencies, 'acceptsCopy' | 'skippedCommands' | 'createdBuckets'> {
   /** On a full disk: wait instead of rejecting with DISK_FULL. For programs that only run the node. */
   readonly waitsForRoom?: boolean;
 }
@@ -113,7 +114,7 @@ export interface ServeOptions extends Pick<NodeDependencies, 'acceptsCopy' | 'sk
 export async function serveNode(
   configuration: NodeConfiguration,
   logger: Logger = SILENT_LOGGER,
-  { acceptsCopy = false, waitsForRoom = false, skippedCommands }: ServeOptions = {},
+  { acceptsCopy = false, waitsForRoom = false, skippedCommands, createdBuckets }: ServeOptions = {},
 ): Promise<ServedNode> {
   let end: (error: Error | undefined) => void = () => {};
   const ended = new Promise<Error | undefined>((resolve) => {
@@ -170,6 +171,7 @@ export async function serveNode(
     onFailed: end,
     acceptsCopy,
     skippedCommands,
+    createdBuckets,
     beforeWriting: async () => {
       await checkDoorAddresses(configuration);
       if (configuration.slack !== undefined) await checkSlackServer(configuration.slack);

@@ -1,44 +1,13 @@
 /** The embedding API for one node: its options, which are the keys of the configuration file, and its start. */
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
-import type { BucketEngine } from '../engine/engines.js';
+import type { BucketOptions } from '../client/create-bucket.js';
 import { checkConfiguration } from '../server/configuration/index.js';
 import type { LogLevel, NodeConfiguration } from '../server/configuration/types.js';
-import type { ReplicationName } from '../store/replication/index.js';
 import { EmbeddedNode } from './embedded-node.js';
+import { isEphemeral, newEphemeralId } from './ephemeral.js';
 import { freePorts } from './ports.js';
-
-/** A bucket to create when the cluster forms; with the keys of `buckets` in the configuration file. */
-export interface BucketOptions {
-  readonly name: string;
-  /** Default: `raft`. */
-  readonly replication?: ReplicationName;
-  /** Default: `lmdb`. */
-  readonly engine?: BucketEngine;
-  /** `together`: all keys are in one group, and transactions may be about any of them. Default: `spread` over all groups, except for `default` with `raft`. */
-  readonly keys?: 'spread' | 'together';
-  /** Time to live for keys written without one, with its unit: `30m`. Default: none. */
-  readonly ttl?: string;
-  /** Replicas of each key of a `quorum` bucket, and how many must answer a read and have a write. Default: 3, a majority. */
-  readonly n?: number;
-  readonly r?: number;
-  readonly w?: number;
-  readonly readRepair?: boolean;
-  readonly hintedHandoff?: boolean;
-  readonly antiEntropy?: boolean;
-  /** Replicas in addition to the primary that must have a write to a `primary` bucket before it is acknowledged. Default: 1. */
-  readonly acks?: 0 | 1 | 'all';
-  readonly firstFound?: boolean;
-  readonly durable?: boolean;
-  /** Engine `memory` only: keys that are not used for this time are removed, with its unit. Default: never. */
-  readonly maxIdle?: string;
-  /** Engine `memory` only: bytes, or a size such as `1gb`, that the bucket may use on each node. Default: no bound. */
-  readonly maxMemory?: number | string;
-  /** Which keys are removed when `maxMemory` is reached. Default: `noeviction`, and writes are refused. */
-  readonly eviction?: 'noeviction' | 'lru' | 'lfu';
-  /** Bytes, or a size such as `1gb`: latest changes that are kept on disk, so that a watcher can go on after a long time. */
-  readonly history?: number | string;
-}
+import { TemporaryDirectory } from './temporary-directory.js';
 
 /**
  * The keys, values and defaults of the configuration file (`docs/configuration.md`), and a logger. Durations need a unit
@@ -87,6 +56,7 @@ export interface StartNodeOptions {
     readonly repairInterval?: string;
     readonly repairRate?: number | string;
   };
+  /** The missing ones are created before `ready()` resolves. */
   readonly buckets?: readonly BucketOptions[];
   readonly security?: {
     /** Files in PEM, with paths from the working directory. */
@@ -149,13 +119,30 @@ async function withPorts(configuration: NodeConfiguration): Promise<NodeConfigur
   };
 }
 
+/** An ephemeral node takes free ports unless it is given some, so that several can run on one machine. */
+const ANY_PORT = '127.0.0.1:0';
+
+async function createEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNode> {
+  const given = configurationOf(options, 'startNode');
+  const embedding = { logger: options.logger, wantedBuckets: options.buckets?.map(({ name }) => name) };
+  const choose = (server: keyof NodeConfiguration['listen']): string =>
+    options.listen?.[server] === undefined ? ANY_PORT : given.listen[server];
+  const listen = { resp: choose('resp'), http: choose('http'), grpc: choose('grpc') };
+  if (!isEphemeral(options.node, { ...given, listen }))
+    return new EmbeddedNode(await withPorts(given), embedding);
+  const id = newEphemeralId(given);
+  const configuration = await withPorts({ ...given, listen });
+  const temporary = new TemporaryDirectory('quoin-coordinator-');
+  const node = { ...configuration.node, id, dataDir: temporary.path };
+  return new EmbeddedNode({ ...configuration, node }, { ...embedding, temporary });
+}
+
 /**
  * Starts a node on a thread of its own. Resolves when its servers are open; `node.ready()` waits for its cluster. Rejects with
  * `QuoinError` (CONFIG_INVALID, ADDRESS_IN_USE, DIRECTORY_IN_USE, ...); then nothing of it keeps running.
  */
 export async function startNode(options: StartNodeOptions = {}): Promise<EmbeddedNode> {
-  const configuration = configurationOf(options, 'startNode');
-  const node = new EmbeddedNode(await withPorts(configuration), { logger: options.logger });
+  const node = await createEmbeddedNode(options);
   try {
     await node.started();
     return node;

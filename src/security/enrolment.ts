@@ -18,6 +18,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import { isLoopbackHost, normalHost, parseAddress, splitAddress } from '../base/address.js';
+import { toCertifiedName } from '../base/ephemeral-ids.js';
 import { asError, ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
 import type { Authority } from './authority.js';
 import { fingerprintOf, type JoinToken } from './join-token.js';
@@ -134,7 +135,7 @@ function answerTo(request: Request, socket: TLSSocket, host: EnrolmentHost): Ans
   const present = provenCertificate(socket);
   const [renewing] = present === undefined ? [] : nodesNamedBy(present, clusterName);
   if (present !== undefined && renewing !== undefined) {
-    if (!known.some(({ id }) => id === renewing))
+    if (!known.some(({ id }) => toCertifiedName(id) === renewing))
       throw new QuoinError('NODE_REMOVED', `node '${renewing}' is no longer a member of the cluster`);
     const certificate = authority.issue(renewing, hostsNamedBy(present), publicKey);
     return { node: renewing, certificate, clusterName, nodes };

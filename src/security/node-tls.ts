@@ -2,7 +2,7 @@
  * TLS of a node: on its ports for clients, and between nodes, which recognize each other by their certificates.
  *
  * Invariants:
- * - a certificate identifies the nodes that it names (`node-names.ts`) and no others;
+ * - a certificate identifies the nodes that it names (`node-names.ts`), the ephemeral nodes of these names, and no others;
  * - only a connection with a certificate of the cluster's authority counts as a node's. Without `security.tls.ca` there are none;
  * - certificates are read again while the node runs. Unusable ones are reported, and the previous ones stay in use.
  */
@@ -18,6 +18,7 @@ import type {
   PeerSecurity,
   PortOptions,
 } from '../base/connection-security.js';
+import { toCertifiedName } from '../base/ephemeral-ids.js';
 import { asError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { Authority, writeSecret } from './authority.js';
@@ -256,14 +257,15 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
   }
 
   speaksFor(socket: Socket, node: string): boolean {
-    return !(socket instanceof TLSSocket) || this.#namesOf(socket).has(node);
+    return !(socket instanceof TLSSocket) || this.#namesOf(socket).has(toCertifiedName(node));
   }
 
   #read(): Credentials {
     const { configuration, node, clusterName, settingPrefix } = this.#options;
     const credentials = readCredentials(configuration, Date.now(), settingPrefix);
     const { certificate } = credentials;
-    const unfitness = node === undefined ? undefined : unfitnessFor(node, clusterName, certificate);
+    const unfitness =
+      node === undefined ? undefined : unfitnessFor(toCertifiedName(node), clusterName, certificate);
     if (unfitness === undefined) return credentials;
     throw complaint(
       { setting: 'security.tls.cert', path: configuration.cert },

@@ -21,6 +21,7 @@
  *
  * Invariant: while a node holds, it accepts only the hellos of its peers, and time stands still for its replicas.
  */
+import { isEphemeralId } from '../base/ephemeral-ids.js';
 import { QuoinError } from '../base/errors.js';
 import type { KnownMap } from '../cluster/known-map.js';
 import { type ClusterMap, memberIdOf, type NodeDescription } from '../cluster/map.js';
@@ -104,7 +105,9 @@ export class Continuity {
   /** Asks the other nodes of the map, at its addresses and at those of `join`, before `goOn` is called. */
   hold(map: ClusterMap, join: readonly string[], nowMs: number, goOn: () => void): void {
     const { self, electionTimeoutMs, peers } = this.#options;
-    const others = new Map(map.nodes.flatMap(({ id, grpc }) => (id === self.id ? [] : [[id, grpc]])));
+    // An ephemeral node has seen no promises, and may never come back.
+    const witnesses = map.nodes.filter(({ id }) => id !== self.id && !isEphemeralId(id));
+    const others = new Map(witnesses.map(({ id, grpc }) => [id, grpc]));
     const asked = new Set([...others.values(), ...join]);
     asked.delete(self.grpc);
     this.#hold = {
@@ -185,7 +188,8 @@ export class Continuity {
     const loss = this.#renewedSince(hello) ?? (testimony && this.#loss(testimony));
     if (loss !== undefined) return new QuoinError('LOST_DISK', `${node.id} says: ${loss}`);
     if (testimony !== undefined) this.#compare(node.id, testimony);
-    if (speaks && starts !== undefined) this.#options.starts.see(node.id, node.incarnation, starts);
+    if (speaks && starts !== undefined && !isEphemeralId(node.id))
+      this.#options.starts.see(node.id, node.incarnation, starts);
     // A node without a map knows nothing, and earlier versions remember nothing, so neither counts as an answer.
     if (testimony !== undefined || starts === undefined || hello.map === '') hold?.answered.add(node.id);
     return undefined;

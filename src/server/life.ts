@@ -47,6 +47,8 @@ export interface NodeDependencies {
   readonly acceptsCopy?: boolean;
   /** The places of logged commands that are not applied (`store/skipped-commands.ts`). */
   readonly skippedCommands?: ReadonlySet<string> | undefined;
+  /** The buckets of the configuration that the caller creates when they are missing. */
+  readonly createdBuckets?: readonly string[] | undefined;
   /** Called once when the node should be stopped, because it has failed and acknowledges nothing, or because it has left the cluster. */
   readonly onFailed?: (error: Error) => void;
   /** Called before anything is written to the data directory. Servers for clients open at this point, and may refuse to do so. */
@@ -84,6 +86,7 @@ export class NodeLife implements Ticked {
   readonly #resources: NodeResources;
   readonly #onFailed: (error: Error) => void;
   readonly #pace: TickPace;
+  readonly #createdBuckets: readonly string[];
   #reason = 'recovering';
   #hasLeft = false;
   /** Whether `open` has resolved. From then on its caller learns of failures through `onFailed`. */
@@ -100,6 +103,7 @@ export class NodeLife implements Ticked {
     this.#logger = logger;
     this.#resources = resources;
     this.#onFailed = dependencies.onFailed ?? (() => {});
+    this.#createdBuckets = dependencies.createdBuckets ?? [];
     this.startedAtMs = env.clock.wallMs();
     this.#reportWaitingAtMs = env.clock.monotonicMs() + WAITING_REPORTED_AFTER_MS;
     this.#pace = new TickPace(env.clock, configuration.quorum.timeoutMs + ACTIVE_MARGIN_MS, this);
@@ -313,7 +317,9 @@ export class NodeLife implements Ticked {
       { epoch: map.epoch, nodes: map.nodes.length, groups: map.groups.length },
       'the node serves',
     );
-    const missing = missingBuckets(this.#configuration.buckets, map.buckets);
+    const missing = missingBuckets(this.#configuration.buckets, map.buckets).filter(
+      (name) => !this.#createdBuckets.includes(name),
+    );
     if (missing.length > 0)
       this.#logger.warn(
         { buckets: missing },

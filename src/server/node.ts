@@ -31,6 +31,7 @@ import type { BackupProgress, BackupRequest } from './backup/index.js';
 import type { Channels } from './channels/channels.js';
 import { untilClean } from './cleaning.js';
 import type { NodeConfiguration } from './configuration/types.js';
+import { requestRemoval } from './leave.js';
 import type { LevelStatus } from './levels/cluster-level.js';
 import { type NodeDependencies, NodeLife } from './life.js';
 import type { NodeParts, NodeResources } from './parts.js';
@@ -260,6 +261,11 @@ export class Node implements NodeServer {
 
   removeNode(id: NodeId, givesUp?: boolean): Promise<NodeDescription> {
     return this.#parts.topology.nodes.remove(id, givesUp);
+  }
+
+  /** See `requestRemoval`. */
+  leave(signal: AbortSignal): Promise<void> {
+    return requestRemoval(this.#life, signal);
   }
 
   replaceNode(id: NodeId, by: NodeId, givesUp?: boolean): Promise<NodeDescription> {

@@ -2,8 +2,8 @@
 import type { Logger } from '../base/logger.js';
 import type { Bucket } from '../client/bucket.js';
 import type { Messaging } from '../client/channels.js';
+import type { BucketOptions } from '../client/create-bucket.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
-import type { BucketOptions } from '../embed/start.js';
 
 export interface TestStoreOptions {
   /** Buckets in addition to the built-in ones. They exist again, empty, after each reset. */

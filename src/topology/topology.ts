@@ -17,6 +17,7 @@ import type {
 import type { ArrivedSlots, FilledReport } from '../cluster/map-change.js';
 import type { Env } from '../env/env.js';
 import type { EntryRefusal, FoundingVote, Hello } from '../peers/hello.js';
+import type { Membership } from '../peers/membership.js';
 import type { PeerHub } from '../peers/peer-hub.js';
 import type { PlacementName } from '../placement/index.js';
 import type { NodeId } from '../protocol/log-core.js';
@@ -38,6 +39,7 @@ export interface TopologyHost {
   /** The data directory has never been used before. */
   readonly isFirstStart: boolean;
   readonly peers: PeerHub;
+  readonly membership: Pick<Membership, 'missingMs'>;
   readonly known: KnownMap;
   readonly conditions: Conditions;
   readonly cluster: {

@@ -358,6 +358,20 @@ describe('a write whose answer is lost', () => {
     },
   );
 
+  test('that creates a bucket is sent again, and says when the node is too old for it', async () => {
+    let requests = 0;
+    const flaky = await fakeHttp((request, response) => {
+      if (request.url === '/v1/buckets/old') problem(response, 405, 'METHOD_NOT_ALLOWED');
+      else if (request.method === 'PUT' && ++requests === 1) request.socket.destroy();
+      else response.end('{}');
+    });
+    expect(await client([flaky]).createBucket({ name: 'orders' })).toMatchObject({ name: 'orders' });
+    expect(requests).toBe(2);
+    expect(await rejection(client([flaky]).createBucket({ name: 'old' }))).toMatchObject({
+      code: 'NOT_SUPPORTED',
+    });
+  });
+
   test('to a bucket that has gone since, or of a replication that this version does not know, is not sent again', async () => {
     let writes = 0;
     const odd = await fakeHttp((request, response) => {

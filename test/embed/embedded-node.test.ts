@@ -1,5 +1,5 @@
 /** The application's side of an embedded node, over a thread of the test's own. */
-import { EventEmitter } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -216,6 +216,34 @@ describe('the life of an embedded node', () => {
   test('is not waited for longer than asked', async () => {
     const node = newNode();
     await expect(node.ready(20)).rejects.toMatchObject({ code: 'TIMEOUT' });
+  });
+
+  test('says what it waits for, and warns when that lasts and no time-out would tell', async () => {
+    const node = newNode();
+    const reason = 'n4, n5 cannot be reached';
+    thread.say({ kind: 'waiting', reason, isLasting: true });
+    expect(node.waitingFor).toBe(reason);
+    await expect(node.ready(1)).rejects.toThrow(`was not ready within 1 ms: ${reason}`);
+    const warning = once(process, 'warning');
+    const ready = node.ready();
+    expect(await warning).toMatchObject([{ message: `node n1 is not ready yet: ${reason}` }]);
+    thread.say({ kind: 'ready' });
+    await ready;
+  });
+
+  test('tells its thread when a leave is aborted, and rejects one that a stop cuts short', async () => {
+    const node = newNode();
+    const ending = new AbortController();
+    const aborted = outcome(node.leave({ signal: ending.signal }));
+    ending.abort();
+    expect(await aborted).toBe(ending.signal.reason);
+    await turn();
+    expect(thread.messages.map(({ kind }) => kind)).toEqual(['request', 'cancel']);
+    const leaving = outcome(node.leave());
+    const stopping = node.stop();
+    thread.leave();
+    await stopping;
+    expect(await leaving).toMatchObject({ code: 'CLOSED' });
   });
 
   test.each([Number.POSITIVE_INFINITY, 2 ** 31, 1e300])('may be waited for %d ms', async (timeoutMs) => {

@@ -1,8 +1,11 @@
 /** How embedded nodes live: beside an application that dies, through stops and new starts, alone and in clusters that shrink. */
-import { readdirSync } from 'node:fs';
+import { once } from 'node:events';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { request } from 'node:https';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { build } from 'esbuild';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import {
   cleanUp,
@@ -307,5 +310,92 @@ describe('a node of its own', () => {
       0,
       'CONFIG_INVALID\nDIRECTORY_IN_USE\nvalue\nCLOSED\n',
     ]);
+  });
+});
+
+describe('instances of a service', () => {
+  type StartOptions = NonNullable<Parameters<typeof quoin.startNode>[0]>;
+
+  async function startReady(options: StartOptions): ReturnType<typeof quoin.startNode> {
+    const node = await quoin.startNode({ listen: DOORS_ANYWHERE, ...options });
+    onTestFinished(() => node.stop());
+    await node.ready(PATIENCE_MS);
+    return node;
+  }
+
+  test('leave, come back as new nodes, and share one certificate when they only coordinate', async () => {
+    const authority = new TestAuthority();
+    onTestFinished(() => authority.remove());
+    const secured = (name: string): StartOptions => {
+      const { cert, key, ca } = authority.node(name);
+      return { security: { tls: { cert, key, ca } } };
+    };
+    const first = await startReady({ ...secured('n1'), node: { id: 'n1', dataDir: join(directory, 'n1') } });
+    await first.bucket().set('key', 'value');
+    await expect(first.leave()).rejects.toMatchObject({ code: 'LAST_NODE' });
+    const cluster = { join: [first.addresses.grpc] };
+    // With its small weight the node has few slots to take and to give back.
+    const node = { id: 'n2', dataDir: join(directory, 'n2'), weight: 0.002 };
+    const second = await startReady({ ...secured('n2'), node, cluster });
+    const reason = new Error('changed my mind');
+    await expect(second.leave({ signal: AbortSignal.abort(reason) })).rejects.toBe(reason);
+    await Promise.all([second.leave(), second.leave()]);
+    expect([second.running, await second.ended]).toEqual([false, undefined]);
+    await second.leave();
+
+    const coordinating = { ...secured('app'), cluster };
+    const startCoordinator = () => startReady({ ...coordinating, node: { roles: ['coordinator'] } });
+    const [one, other] = await Promise.all([startCoordinator(), startCoordinator()]);
+    expect([one.id, other.id]).toEqual([expect.stringMatching(/^app~/), expect.stringMatching(/^app~/)]);
+    const ask = async (method: string, path: string): Promise<string> => {
+      const url = `https://${first.addresses.http}${path}`;
+      const [answer] = await once(request(url, { method, ca: authority.certificate }).end(), 'response');
+      return await text(answer);
+    };
+    await other.stop();
+    expect(existsSync(other.dataDir)).toBe(false);
+    await expect.poll(() => ask('GET', '/v1/nodes')).not.toContain(other.id);
+
+    // A removal, as after a long pause, costs the application none of its handles.
+    const changes = one.bucket().watch({ prefix: 'late' });
+    await changes.begun;
+    const identity = (): string => readFileSync(join(one.dataDir, 'node.json'), 'utf8');
+    const before = identity();
+    await ask('DELETE', `/v1/nodes/${one.id}`);
+    await expect.poll(identity).not.toBe(before);
+    await first.bucket().set('late', 'news');
+    expect((await changes.next()).value).toMatchObject({ key: 'late' });
+    await changes.return?.();
+
+    // The options name no other node, like those of a node that began the cluster alone.
+    const returned = await startReady({ ...secured('n2'), node });
+    expect(await returned.bucket().getText('key')).toBe('value');
+    expect(existsSync(join(directory, 'n2.removed', 'node.json'))).toBe(true);
+  });
+
+  test('of a new version create the buckets that it adds, and warn of a policy that differs', async () => {
+    const node = { dataDir: join(directory, 'n1') };
+    await (await startReady({ node, buckets: [{ name: 'carts', ttl: '1h' }] })).stop();
+    const warnings: string[] = [];
+    const listen = ({ message }: Error): void => void warnings.push(message);
+    process.on('warning', listen);
+    onTestFinished(() => void process.off('warning', listen));
+    const next = await startReady({ node, buckets: [{ name: 'carts', ttl: '2h' }, { name: 'orders' }] });
+    await next.bucket('orders').set('1', 'tea');
+    expect(warnings).toEqual([expect.stringContaining('ttl is 1h, not 2h')]);
+
+    const client = connect({ nodes: [`redis://${next.addresses.resp}`] });
+    onTestFinished(() => client.close());
+    await (await client.createBucket({ name: 'mails', engine: 'memory' })).set('1', 'hello');
+    for (const creator of [next, client]) {
+      expect(await (await creator.createBucket({ name: 'mails', engine: 'memory' })).getText('1')).toBe(
+        'hello',
+      );
+      await expect(creator.createBucket({ name: 'mails' })).rejects.toMatchObject({ code: 'BUCKET_EXISTS' });
+      await expect(creator.createBucket({ name: 'x', ttl: 'soon' })).rejects.toMatchObject({
+        code: 'WRONG_ARGUMENTS',
+      });
+      await creator.createBucket({ name: 'default' });
+    }
   });
 });

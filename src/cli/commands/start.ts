@@ -2,6 +2,7 @@
 import { type Command, Option } from 'commander';
 import { parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
+import { toPeerAddress } from '../../embed/rejoin.js';
 import type { ServedNode } from '../../embed/serve.js';
 import type { NodeChoice, NodeConfiguration } from '../../server/configuration/index.js';
 import { isRepairable } from '../../server/damaged-store.js';
@@ -11,7 +12,7 @@ import { loadConfiguration } from '../configuration.js';
 import { failureLine } from '../failure.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { createLogger } from '../logger.js';
-import { runWithRejoin, toPeerAddress } from '../rejoin.js';
+import { runWithRejoin } from '../rejoin.js';
 import { superviseNode } from '../start-again.js';
 import { withListeners } from '../up/listeners.js';
 

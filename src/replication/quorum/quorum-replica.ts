@@ -15,7 +15,9 @@
  * - the amount of data in memory that waits for the disk is limited. A node at the limit accepts no mutations, neither from its
  *   own clients, which get an error, nor from peers, which treat it as an absent replica.
  */
+
 import { ByteReader, DecodeError } from '../../base/bytes.js';
+import { isEphemeralId } from '../../base/ephemeral-ids.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Env, Timer } from '../../env/env.js';
@@ -220,6 +222,8 @@ export class QuorumReplica implements Pumped {
 
   /** Records whether this peer can be reached, according to links and gossip. */
   setReachable(peer: NodeId, reachable: boolean): void {
+    // An ephemeral node is never a replica, and its id would stay in the statistics after it is gone.
+    if (isEphemeralId(peer)) return;
     this.#core.setReachable(peer, reachable);
     this.#antiEntropy.setReachable(peer, reachable);
     this.#handoff.setReachable(peer, reachable);

@@ -28,12 +28,21 @@ const FIXED: readonly string[] = ['name', 'replication', 'engine', 'keys'];
 
 /** Parses a bucket. Throws WRONG_ARGUMENTS for invalid input and NOT_SUPPORTED for features that this version lacks. */
 export function parseBucket(value: unknown): BucketSpecification {
+  return specificationFrom(checkBucket(value));
+}
+
+/** Like `parseBucket`, for a bucket that may exist: `default` is read as in a configuration file. */
+export function parseWantedBucket(value: unknown): BucketSpecification {
+  return specificationFrom(withKeys(checkBucket(value), ['default']));
+}
+
+function checkBucket(value: unknown): BucketDocument {
   const parsed = bucketSchema.safeParse(value);
   if (!parsed.success) throw wrong(complaintsOf(parsed.error, bucketSchema, value));
   const unsupported = unsupportedInBucket(parsed.data);
   if (unsupported.length > 0)
     throw new QuoinError('NOT_SUPPORTED', joinComplaints(unsupported.map(keyAndMessage)));
-  return specificationFrom(parsed.data);
+  return parsed.data;
 }
 
 /** Parses changes of a bucket. Throws WRONG_ARGUMENTS for invalid input and BUCKET_UNCHANGEABLE for keys that cannot be changed. */

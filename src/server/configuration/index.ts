@@ -1,7 +1,7 @@
 /** Configuration of a node. `types.ts` describes the result, `schema.ts` the accepted input. */
 
 export { nearest } from '../../base/suggestion.js';
-export { parseBucket, parseBucketChanges } from './buckets.js';
+export { parseBucket, parseBucketChanges, parseWantedBucket } from './buckets.js';
 export { checkConfiguration, parseConfiguration } from './parse.js';
 export { documentOf } from './render.js';
 export type { NodeChoice } from './shards/own-node.js';

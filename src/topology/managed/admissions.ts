@@ -2,6 +2,7 @@
  * Admits new nodes. A node whose own address is not in its `cluster.join` introduces itself repeatedly, until an answer has a map
  * that includes it, or a reason why the cluster refuses it.
  */
+import { isEphemeralId } from '../../base/ephemeral-ids.js';
 import { QuoinError } from '../../base/errors.js';
 import type { NodeDescription } from '../../cluster/map.js';
 import type { EntryRefusal, Hello } from '../../peers/hello.js';
@@ -23,7 +24,7 @@ const SILENT_MS = 2000;
 
 export class Admissions {
   readonly #host: MembersHost & Pick<TopologyHost, 'env'>;
-  readonly #administration: Pick<Administration, 'addNode'>;
+  readonly #administration: Pick<Administration, 'addNode' | 'removeNode'>;
   readonly #callBacks: Pick<CallBacks, 'reach'>;
   /** Addresses of the first nodes. */
   readonly #contacts: readonly string[];
@@ -35,7 +36,7 @@ export class Admissions {
 
   constructor(
     host: MembersHost & Pick<TopologyHost, 'env'>,
-    administration: Pick<Administration, 'addNode'>,
+    administration: Pick<Administration, 'addNode' | 'removeNode'>,
     callBacks: Pick<CallBacks, 'reach'>,
     contacts: readonly string[],
   ) {
@@ -73,7 +74,7 @@ export class Admissions {
     this.#asked.add(node.id);
     this.#callBacks
       .reach(node)
-      .then(() => this.#administration.addNode(node))
+      .then(() => this.#admit(node))
       .then(() => {
         this.#refusals.delete(node.id);
         this.#host.logger.info({ node: node.id, address: node.grpc }, 'a node has joined the cluster');
@@ -84,6 +85,18 @@ export class Admissions {
         this.#refuse(node, error.message);
       })
       .finally(() => this.#asked.delete(node.id));
+  }
+
+  /** The newcomer has answered at its address, so an ephemeral node that the map has there is gone. */
+  #admit(node: NodeDescription): Promise<NodeDescription> {
+    const add = (): Promise<NodeDescription> => this.#administration.addNode(node);
+    const former = this.#host.known.current?.nodes.find(({ grpc }) => grpc === node.grpc);
+    if (former === undefined || former.id === node.id || !isEphemeralId(former.id)) return add();
+    return this.#administration.removeNode(former.id).then(add, (error: unknown) => {
+      // Another member has removed it already.
+      if (error instanceof QuoinError && error.code === 'NOT_FOUND') return add();
+      throw error;
+    });
   }
 
   #refuse({ id, incarnation, grpc: address }: NodeDescription, reason: string): void {

@@ -24,6 +24,7 @@ import { Administration } from './administration.js';
 import { Admissions } from './admissions.js';
 import { CallBacks } from './call-backs.js';
 import { Departure } from './departure.js';
+import { EphemeralNodes } from './ephemeral-nodes.js';
 import { Formation } from './formation.js';
 import { MapChanges } from './map-changes.js';
 import { type MapDecider, type MapReplica, openMapReplica } from './map-replica.js';
@@ -50,6 +51,7 @@ export class ManagedTopology implements Topology {
   readonly #admissions: Admissions;
   readonly #callBacks: CallBacks;
   readonly #replacement: Replacement;
+  readonly #ephemeralNodes: EphemeralNodes;
   readonly #ownEntry: OwnEntry;
   readonly #departure: Departure;
   /** Groups whose completed change of members is being reported to the map. */
@@ -104,6 +106,7 @@ export class ManagedTopology implements Topology {
     this.#admissions = new Admissions(host, this.#administration, this.#callBacks, this.contacts);
     this.#departure = new Departure(host);
     this.#replacement = new Replacement(host, this.#administration);
+    this.#ephemeralNodes = new EphemeralNodes(host, this.#administration);
     const configured = { replicas: cluster.replicas, placement: cluster.placement };
     this.#ownEntry = new OwnEntry(host, this.#administration, { ...self, configured });
   }
@@ -250,6 +253,7 @@ export class ManagedTopology implements Topology {
     this.#administration.tick(nowMs);
     this.#ownEntry.tick(nowMs);
     this.#replacement.tick(nowMs);
+    this.#ephemeralNodes.tick(nowMs);
     this.#departure.tick(nowMs);
   }
 

@@ -36,7 +36,18 @@ export class MapChanges implements BucketAdministration {
   }
 
   async create(bucket: BucketSpecification): Promise<BucketDescription> {
-    return this.#change({ change: 'create-bucket', bucket }, ({ id }) => this.#known(id) !== undefined);
+    try {
+      return await this.#change(
+        { change: 'create-bucket', bucket },
+        ({ id }) => this.#known(id) !== undefined,
+      );
+    } catch (error) {
+      const { conditions, known } = this.#host;
+      // The caller may go on to use the bucket, which another node may have created a moment ago.
+      if (error instanceof QuoinError && error.code === 'BUCKET_EXISTS')
+        await conditions.until(() => known.bucketsByName.has(bucket.name), LIMITS.requestTimeoutMs);
+      throw error;
+    }
   }
 
   async update(name: string, changes: BucketChanges): Promise<BucketDescription> {

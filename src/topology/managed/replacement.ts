@@ -3,6 +3,7 @@
  * reach a majority of the nodes that decide the map. Only one node is replaced at a time: several silent nodes are more likely
  * caused by a failed network.
  */
+import { isEphemeralId } from '../../base/ephemeral-ids.js';
 import { isLogNode } from '../../cluster/log-replicas.js';
 import type { TopologyHost } from '../topology.js';
 import type { Administration } from './administration.js';
@@ -27,7 +28,7 @@ export class Replacement {
     this.#nextLookMs = nowMs + LOOK_MS;
     // The leader of group 0 decides.
     const nodes = this.#host.mapLeader() === self.id ? (known.current?.nodes ?? []) : [];
-    const silent = nodes.filter(({ id }) => peers.silentMs(id) >= replaceAfterMs);
+    const silent = nodes.filter(({ id }) => !isEphemeralId(id) && peers.silentMs(id) >= replaceAfterMs);
     const gone = silent.filter(({ leaving, spare }) => leaving !== true && spare !== true);
     const spare = nodes.find(
       (node) =>

@@ -293,6 +293,16 @@ describe('buckets', () => {
     await expectProblem(await call('POST', '/v1/buckets', large), 413, 'REQUEST_TOO_LARGE');
   });
 
+  test('are created by PUT unless they exist with the same policy', async () => {
+    const put = (body: object) => call('PUT', '/v1/buckets/carts', json(body));
+    expect((await put({ engine: 'memory', ttl: '30m' })).status).toBe(201);
+    const same = await put({ name: 'carts', engine: 'memory', ttl: '1800s' });
+    expect([same.status, await same.json()]).toMatchObject([200, { name: 'carts', ttl: '30m' }]);
+    await expectProblem(await put({ engine: 'memory' }), 409, 'BUCKET_EXISTS');
+    await expectProblem(await put({ name: 'other' }), 400, 'WRONG_ARGUMENTS');
+    expect((await call('DELETE', '/v1/buckets/carts')).status).toBe(204);
+  });
+
   test('refuse changes of what is fixed', async () => {
     const patch = (body: unknown) => call('PATCH', '/v1/buckets/default', json(body));
     await expectProblem(await patch({ engine: 'memory' }), 409, 'BUCKET_UNCHANGEABLE');

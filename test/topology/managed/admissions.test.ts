@@ -18,7 +18,12 @@ test.each([
   };
   const peers = { silentMs: () => 0, ask: () => {}, introduce: () => {} };
   const host = { env: manualEnv(), known: { current: undefined }, peers, logger: SILENT_LOGGER };
-  const admissions = new Admissions(host, { addNode }, { reach: () => Promise.resolve() }, []);
+  const admissions = new Admissions(
+    host,
+    { addNode, removeNode: () => Promise.reject(new Error('unused')) },
+    { reach: () => Promise.resolve() },
+    [],
+  );
   for (let time = 1; time <= 2; time++) {
     admissions.consider(helloOf('n4', { map: '', node: describeNode('n4') }));
     await new Promise((resolve) => setImmediate(resolve));

@@ -1,11 +1,14 @@
 /** Buckets: list, describe, create, change, drop. `quoin bucket` uses these routes. */
+import { QuoinError } from '../../../base/errors.js';
 import { placesOf } from '../../../base/key-places.js';
 import {
   formatDuration,
   formatSize,
   parseBucket,
   parseBucketChanges,
+  parseWantedBucket,
 } from '../../../server/configuration/index.js';
+import { ensureBucket } from '../../../server/ensure-bucket.js';
 import { replicationOf } from '../../../store/replication/index.js';
 import type { BucketDescription, QuorumPolicy, RetentionPolicy } from '../../../store/types.js';
 import { ANY_USER } from '../../access/needs.js';
@@ -86,6 +89,26 @@ export const createBucket: Route = {
   async handle({ gateway, body, reply }) {
     const bucket = await gateway.node.createBucket(parseBucket(jsonObject(body)));
     return reply.code(201).header('location', `/v1/buckets/${bucket.name}`).send(bucketJson(bucket));
+  },
+};
+
+export const putBucket: Route = {
+  method: 'PUT',
+  path: '/v1/buckets/:name',
+  needs: 'quoin.bucket|create',
+  tag: 'Buckets',
+  summary: 'Create a bucket unless it exists with the same policy',
+  body: json(named('NewBucket')),
+  answers: {
+    200: jsonAnswer('The bucket exists with this policy.', named('Bucket')),
+    201: jsonAnswer('Created.', named('Bucket')),
+  },
+  async handle({ gateway, path, body, reply }) {
+    const wanted = parseWantedBucket({ name: path.name, ...jsonObject(body) });
+    if (wanted.name !== path.name)
+      throw new QuoinError('WRONG_ARGUMENTS', `name: '${wanted.name}' differs from the name in the path`);
+    const { bucket, isNew } = await ensureBucket(gateway.node, wanted);
+    return reply.code(isNew ? 201 : 200).send(bucketJson(bucket));
   },
 };
 

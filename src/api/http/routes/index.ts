@@ -6,7 +6,7 @@ import { ANYBODY } from '../../access/needs.js';
 import { openApiDocument } from '../openapi.js';
 import { jsonAnswer, type Route } from '../route.js';
 import { backUp } from './backup.js';
-import { createBucket, dropBucket, getBucket, listBuckets, updateBucket } from './buckets.js';
+import { createBucket, dropBucket, getBucket, listBuckets, putBucket, updateBucket } from './buckets.js';
 import { listChangedKeys } from './changed.js';
 import { getCluster, listNodes, removeNode, replaceNode } from './cluster.js';
 import { awaitCommand, runCommand } from './commands.js';
@@ -68,6 +68,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   listBuckets,
   createBucket,
   getBucket,
+  putBucket,
   updateBucket,
   dropBucket,
   getCluster,

@@ -1,0 +1,252 @@
+/**
+ * The node's side of an embedded node: starts it, answers the application's messages, and reports its state.
+ *
+ * A node that learns of its removal ends, unless it joins again as a new node, at the same addresses and behind the same handles:
+ *
+ * | the removal | then the node |
+ * |---|---|
+ * | was requested by `leave` in this run | ends without an error |
+ * | was decided before this run, or concerns an ephemeral node | joins again |
+ * | was decided by an operator during this run | ends with NODE_REMOVED |
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { isEphemeralId } from '../base/ephemeral-ids.js';
+import { type ErrorCode, QuoinError } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
+import type { BucketSpecification } from '../cluster/map.js';
+import { parseWantedBucket } from '../server/configuration/index.js';
+import type { NodeConfiguration } from '../server/configuration/types.js';
+import { ensureBucket } from '../server/ensure-bucket.js';
+import type { Node } from '../server/node.js';
+import { CallHost } from './call-host.js';
+import { buffersOf } from './packet.js';
+import type { Failure, FromWorker, NodeRequest, ToWorker, WorkerStart } from './protocol.js';
+import { isRemoval, prepareRejoin } from './rejoin.js';
+import { type ServedNode, serveNode } from './serve.js';
+import { explainNotLeft, explainNotReady } from './wait-reasons.js';
+import { workerLogger } from './worker-logger.js';
+
+const POLL_MS = 20;
+/** Elections and the start of other nodes usually take less time than this. */
+const LASTING_MS = 10_000;
+/** An ephemeral node that stops waits this long for its removal. After that the cluster removes it by itself. */
+const EPHEMERAL_LEAVE_MS = 2000;
+
+/** With these errors the cluster has neither made nor rejected a change. */
+const UNDECIDED: ReadonlySet<ErrorCode> = new Set([
+  'NO_LEADER',
+  'OUTCOME_UNKNOWN',
+  'STARTING',
+  'SHUTTING_DOWN',
+]);
+
+export type Post = (message: FromWorker, transfer?: readonly ArrayBuffer[]) => void;
+
+function toFailure(error: unknown): Failure {
+  if (error instanceof QuoinError) return { code: error.code, message: error.message, remedy: error.remedy };
+  return { code: 'INTERNAL', message: error instanceof Error ? error.message : String(error) };
+}
+
+export class NodeRunner {
+  readonly #post: Post;
+  readonly #logger: Logger;
+  readonly #configuration: NodeConfiguration;
+  readonly #isEphemeral: boolean;
+  readonly #stopRequested: Promise<undefined>;
+  readonly #requests = new Map<number, AbortController>();
+  /** Messages that wait for the node to start. */
+  readonly #early: ToWorker[] = [];
+  /** The buckets of the options that have not been created or compared yet. */
+  #wantedBuckets: readonly BucketSpecification[];
+  #isCreatingBucket = false;
+  #requestStop: () => void = () => {};
+  #isStopRequested = false;
+  #isLeaveRequested = false;
+  /** Undefined while the node starts or stops. */
+  #node: Node | undefined;
+  /** During a rejoin this is still the host of the stopped node, which rejects calls with a retriable error. */
+  #host: CallHost | undefined;
+  #isReady = false;
+  /** Whether the node has been ready, and not leaving, in this run. */
+  #wasMember = false;
+  #poll: NodeJS.Timeout | undefined;
+  #wait: { reason: string | undefined; sinceMs: number; isLasting: boolean } = {
+    reason: undefined,
+    sinceMs: 0,
+    isLasting: false,
+  };
+
+  constructor({ configuration, logLevel, wantedBuckets = [] }: WorkerStart, post: Post) {
+    this.#post = post;
+    this.#logger = workerLogger(logLevel, (level, fields, message) =>
+      post({ kind: 'log', level, fields, message }),
+    );
+    this.#configuration = configuration;
+    this.#isEphemeral = isEphemeralId(configuration.node.id);
+    // The map of a static store follows from its files.
+    const names = configuration.cluster.topology === 'static' ? [] : wantedBuckets;
+    this.#wantedBuckets = configuration.buckets
+      .filter(({ name }) => names.includes(name))
+      .map(({ id: _, ...bucket }) => bucket);
+    this.#stopRequested = new Promise((resolve) => {
+      this.#requestStop = () => resolve(undefined);
+    });
+  }
+
+  /** Serves until the node is told to stop, has left or fails. The last message says which. Never rejects. */
+  async run(): Promise<void> {
+    try {
+      await this.#serveUntilEnd();
+      this.#post({ kind: 'stopped' });
+    } catch (error) {
+      this.#post({ kind: 'failed', error: toFailure(error) });
+    }
+  }
+
+  receive(message: ToWorker): void {
+    if (message.kind === 'stop') {
+      this.#isStopRequested = true;
+      this.#requestStop();
+    } else if (message.kind === 'calls' && this.#host !== undefined) this.#host.receive(message.packet);
+    else if (message.kind === 'calls' || this.#node === undefined) this.#early.push(message);
+    else if (message.kind === 'request') void this.#answer(message.id, message.request, this.#node);
+    else this.#requests.get(message.id)?.abort();
+  }
+
+  async #serveUntilEnd(): Promise<void> {
+    for (let configuration: NodeConfiguration | undefined = this.#configuration; ; ) {
+      try {
+        await this.#serve(configuration);
+        return;
+      } catch (error) {
+        if (!isRemoval(error)) throw error;
+        if (this.#isLeaveRequested) this.#post({ kind: 'left' });
+        if (this.#isLeaveRequested || this.#isStopRequested) return;
+        if (this.#wasMember && !this.#isEphemeral) throw error;
+        configuration = prepareRejoin(this.#configuration, this.#logger);
+        if (configuration === undefined) throw error;
+      }
+    }
+  }
+
+  async #serve(configuration: NodeConfiguration): Promise<void> {
+    const createdBuckets = this.#wantedBuckets.map(({ name }) => name);
+    const served = await serveNode(configuration, this.#logger, { createdBuckets });
+    const { node, addresses } = served;
+    const host = new CallHost(node, configuration.limits, (packet) =>
+      this.#post({ kind: 'answers', packet }, buffersOf(packet)),
+    );
+    this.#node = node;
+    this.#host = host;
+    this.#isReady = false;
+    this.#post({ kind: 'started', addresses });
+    this.#startPolling(node);
+    for (const message of this.#early.splice(0)) this.receive(message);
+    const failure = await Promise.race([this.#stopRequested, served.ended]);
+    this.#node = undefined;
+    if (failure === undefined && this.#isEphemeral) await leaveQuickly(served);
+    this.#stopPolling();
+    await served.stop();
+    // Answers to requests that the stop has ended are sent before the last message.
+    host.flush();
+    if (failure !== undefined) throw failure;
+  }
+
+  async #answer(id: number, request: NodeRequest, node: Node): Promise<void> {
+    const ending = new AbortController();
+    this.#requests.set(id, ending);
+    try {
+      if (request.kind === 'leave') await this.#leave(node, ending.signal);
+      else await ensureBucket(node, parseWantedBucket(request.policy));
+      this.#post({ kind: 'reply', id });
+    } catch (error) {
+      this.#post({ kind: 'reply', id, error: toFailure(error) });
+    } finally {
+      this.#requests.delete(id);
+    }
+  }
+
+  async #leave(node: Node, signal: AbortSignal): Promise<void> {
+    // The flag stays set after an abort, because the cluster may have decided the removal.
+    this.#isLeaveRequested = true;
+    this.#startPolling(node);
+    try {
+      await node.leave(signal);
+    } catch (error) {
+      if (error instanceof QuoinError && (error.code === 'LAST_NODE' || error.code === 'NOT_SUPPORTED'))
+        this.#isLeaveRequested = false;
+      throw error;
+    }
+  }
+
+  #startPolling(node: Node): void {
+    this.#poll ??= setInterval(() => this.#check(node), POLL_MS);
+  }
+
+  #stopPolling(): void {
+    clearInterval(this.#poll);
+    this.#poll = undefined;
+  }
+
+  #check(node: Node): void {
+    if (this.#isReady) {
+      const isLeaving = this.#isLeaveRequested && (node.isLeaving || this.#requests.size > 0);
+      this.#report(isLeaving ? explainNotLeft(node) : undefined);
+      if (!isLeaving) this.#stopPolling();
+      return;
+    }
+    const reason = explainNotReady(node) ?? this.#createWantedBucket(node);
+    this.#report(reason);
+    if (reason !== undefined) return;
+    this.#isReady = true;
+    this.#wasMember = !node.isLeaving;
+    this.#post({ kind: 'ready' });
+  }
+
+  #report(reason: string | undefined): void {
+    const nowMs = performance.now();
+    if (reason !== this.#wait.reason) this.#wait = { reason, sinceMs: nowMs, isLasting: false };
+    else if (reason === undefined || this.#wait.isLasting || nowMs - this.#wait.sinceMs < LASTING_MS) return;
+    else this.#wait.isLasting = true;
+    this.#post({ kind: 'waiting', reason, isLasting: this.#wait.isLasting });
+  }
+
+  /** Works on the next bucket of the options, and returns that as a reason to wait. Returns undefined when none is left. */
+  #createWantedBucket(node: Node): string | undefined {
+    const [first] = this.#wantedBuckets;
+    if (first === undefined) return undefined;
+    if (!this.#isCreatingBucket) void this.#createWantedBuckets(node);
+    return `waits for the cluster to create bucket '${first.name}'`;
+  }
+
+  async #createWantedBuckets(node: Node): Promise<void> {
+    this.#isCreatingBucket = true;
+    for (const bucket of this.#wantedBuckets) {
+      try {
+        await ensureBucket(node, bucket);
+      } catch (error) {
+        // The next check tries again.
+        if (error instanceof QuoinError && UNDECIDED.has(error.code)) break;
+        // The node starts all the same: an operator may have changed the policy on purpose.
+        const { message, remedy = '' } = toFailure(error);
+        const warning = `buckets: '${bucket.name}' is not applied: ${message}. ${remedy}`.trimEnd();
+        this.#logger.warn({}, warning);
+        this.#post({ kind: 'warning', message: warning });
+      }
+      this.#wantedBuckets = this.#wantedBuckets.slice(1);
+    }
+    this.#isCreatingBucket = false;
+  }
+}
+
+async function leaveQuickly({ node, ended }: ServedNode): Promise<void> {
+  if (node.state().phase !== 'serving') return;
+  const ending = new AbortController();
+  const { signal } = ending;
+  const removed = node.leave(signal).then(() => ended);
+  // The reply to the request can be lost with the links, which the other nodes close at the removal.
+  await Promise.race([removed, ended, delay(EPHEMERAL_LEAVE_MS, undefined, { signal })]).catch(
+    () => undefined,
+  );
+  ending.abort();
+}

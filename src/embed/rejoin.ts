@@ -1,0 +1,69 @@
+/**
+ * Prepares a node that was removed from its cluster to join it again as a new node. Embedded nodes and `quoin start --rejoin` use it.
+ *
+ * Invariant: the data directory is cleared only after the cluster itself has said that the node is not a member.
+ */
+import { existsSync, realpathSync, renameSync, rmSync } from 'node:fs';
+import { formatAddress, splitAddress } from '../base/address.js';
+import { isEphemeralId } from '../base/ephemeral-ids.js';
+import { QuoinError } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
+import { KnownMap } from '../cluster/known-map.js';
+import { RealDisk } from '../env/real/disk.js';
+import type { NodeConfiguration } from '../server/configuration/types.js';
+import { emptyDirectory } from '../server/empty-directory.js';
+
+/** A mount point cannot be renamed, and neither can a directory whose parent is read-only. */
+const NOT_MOVABLE: ReadonlySet<string | undefined> = new Set(['EBUSY', 'EXDEV', 'EACCES', 'EPERM', 'EROFS']);
+
+export function isRemoval(error: unknown): boolean {
+  return error instanceof QuoinError && error.code === 'NODE_REMOVED';
+}
+
+/** The address at which the other nodes reach this one. */
+export function toPeerAddress({ advertise, listen }: NodeConfiguration): string {
+  return formatAddress(advertise, splitAddress(listen.grpc).port);
+}
+
+/**
+ * Returns where the old files are now, or undefined when they had to be deleted. Only the latest old directory is kept, so that
+ * repeated scaling does not fill the volume.
+ */
+function moveAside(disk: RealDisk, directory: string): string | undefined {
+  if (!existsSync(directory)) return undefined;
+  // A symbolic link must go on leading to the same volume.
+  const path = realpathSync(directory);
+  const aside = `${path}.removed`;
+  try {
+    rmSync(aside, { recursive: true, force: true });
+    renameSync(path, aside);
+  } catch (error) {
+    if (!NOT_MOVABLE.has((error as NodeJS.ErrnoException).code)) throw error;
+    emptyDirectory(disk, path);
+    return undefined;
+  }
+  disk.makeDirectory(path);
+  return aside;
+}
+
+/** Clears the directories, and returns the configuration with which the node joins. Returns undefined when it knows no other node. */
+export function prepareRejoin(
+  configuration: NodeConfiguration,
+  logger: Logger,
+): NodeConfiguration | undefined {
+  const { node, storage, cluster } = configuration;
+  const disk = new RealDisk();
+  // `cluster.join` is empty on a node that began alone, and its nodes may have left too.
+  const members = new KnownMap(disk, node.dataDir).stored()?.newest.nodes ?? [];
+  const others = members.filter(({ id }) => id !== node.id && !isEphemeralId(id));
+  const contacts = new Set([...cluster.join, ...others.map(({ grpc }) => grpc)]);
+  // Without its own address among the contacts the node cannot form a second cluster.
+  contacts.delete(toPeerAddress(configuration));
+  if (contacts.size === 0) return undefined;
+  if (storage.mirrorDir !== undefined) moveAside(disk, storage.mirrorDir);
+  let oldData: string | undefined;
+  if (isEphemeralId(node.id)) emptyDirectory(disk, node.dataDir);
+  else oldData = moveAside(disk, node.dataDir);
+  logger.warn({ oldData: oldData ?? 'deleted' }, 'this node was removed earlier, and joins as a new node');
+  return { ...configuration, cluster: { ...cluster, join: [...contacts] } };
+}

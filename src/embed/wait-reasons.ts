@@ -1,0 +1,30 @@
+/** Explains to an application why `ready()` or `leave()` has not resolved yet. */
+import { isEphemeralId } from '../base/ephemeral-ids.js';
+import { describeObstacles } from '../replication/obstacle.js';
+import type { NodeServer } from '../server/types.js';
+
+type Observed = Pick<NodeServer, 'state' | 'obstacles' | 'members' | 'map'>;
+
+function describeUnreachable(node: Observed): string[] {
+  const ids = node.members().flatMap(({ id, reachable }) => (reachable || isEphemeralId(id) ? [] : [id]));
+  if (ids.length === 0) return [];
+  const pronoun = ids.length === 1 ? 'it' : 'them';
+  return [`${ids.join(', ')} cannot be reached: start ${pronoun} again with the same data directory`];
+}
+
+/** Returns undefined when the node answers requests. */
+export function explainNotReady(node: Observed): string | undefined {
+  const { phase, reason } = node.state();
+  if (phase !== 'serving') return reason;
+  const obstacles = node.obstacles().filter(({ isCovered }) => isCovered !== true);
+  if (obstacles.length === 0) return undefined;
+  return [...describeObstacles(obstacles), ...describeUnreachable(node)].join('; ');
+}
+
+/** Returns undefined while nothing holds up the transfer of the node's data. */
+export function explainNotLeft(node: Observed): string | undefined {
+  const reasons = describeUnreachable(node);
+  if (node.map()?.movesPausedSince !== undefined)
+    reasons.push('slot migrations are paused: run `quoin cluster rebalance --resume`');
+  return explainNotReady(node) ?? (reasons.length === 0 ? undefined : reasons.join('; '));
+}
