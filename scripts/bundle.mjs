@@ -26,6 +26,7 @@ const ENTRIES = [
   'src/testing/worker.ts',
   'sim/main.ts',
   'bench/main.ts',
+  'bench/apply.ts',
   'bench/bare-resp-server.ts',
   'bench/memory-engine.ts',
   'bench/without.ts',
