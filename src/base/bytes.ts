@@ -20,14 +20,24 @@ export function varintBytes(value: number): number {
   return size;
 }
 
+/** Writes a varint into a buffer that has space for it. Returns the position behind it. */
+export function writeVarint(bytes: Buffer, at: number, value: number): number {
+  for (; value >= 0x80; value = Math.floor(value / 128)) bytes[at++] = (value % 128) | 0x80;
+  bytes[at] = value;
+  return at + 1;
+}
+
 /** A full buffer doubles, but grows by at most this much at a time. */
 const LARGEST_STEP_BYTES = 16 * 1024 * 1024;
+const TAKEN = Buffer.alloc(0);
 
 export class ByteWriter {
   /** The level of the readers: codecs leave out fields of higher levels. */
   level = FIRST_LEVEL;
   #buffer: Buffer;
   #length = 0;
+  /** The size of the buffer that follows a `take`. Most writers are not used again, so only the next write allocates it. */
+  #nextBytes = 0;
 
   /** `initial`: the first buffer, or its size. */
   constructor(initial: number | Buffer = 1024) {
@@ -41,6 +51,10 @@ export class ByteWriter {
   #reserve(more: number): void {
     const needed = this.#length + more;
     if (needed <= this.#buffer.length) return;
+    if (this.#buffer === TAKEN) {
+      this.#buffer = Buffer.allocUnsafe(this.#nextBytes);
+      if (needed <= this.#nextBytes) return;
+    }
     // A very large buffer grows in steps and keeps a little spare room, so that a short field after a large value does not copy
     // the value again.
     const usual = this.#buffer.length + Math.min(this.#buffer.length, LARGEST_STEP_BYTES);
@@ -74,11 +88,7 @@ export class ByteWriter {
 
   varint(value: number): void {
     this.#reserve(8);
-    while (value >= 0x80) {
-      this.#buffer[this.#length++] = (value % 128) | 0x80;
-      value = Math.floor(value / 128);
-    }
-    this.#buffer[this.#length++] = value;
+    this.#length = writeVarint(this.#buffer, this.#length, value);
   }
 
   raw(bytes: Uint8Array): void {
@@ -125,7 +135,8 @@ export class ByteWriter {
       this.#length = 0;
       return copy;
     }
-    this.#buffer = Buffer.allocUnsafe(Math.max(1024, Math.min(this.#length, 1 << 20)));
+    this.#buffer = TAKEN;
+    this.#nextBytes = Math.max(1024, Math.min(this.#length, 1 << 20));
     this.#length = 0;
     return taken;
   }

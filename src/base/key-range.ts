@@ -1,4 +1,5 @@
 /** Ranges of keys in the order of their bytes. A range includes its beginning, and not its end. */
+import { compareBytes, sliceBytes } from './short-bytes.js';
 
 export interface KeyRange {
   /** The empty key comes first. */
@@ -19,20 +20,20 @@ const NOTHING = Buffer.alloc(0);
 const ZERO = Buffer.alloc(1);
 
 function later(one: Buffer, other: Buffer): Buffer {
-  return one.compare(other) < 0 ? other : one;
+  return compareBytes(one, other) < 0 ? other : one;
 }
 
 function earlierEnd(one: Buffer | undefined, other: Buffer | undefined): Buffer | undefined {
   if (one === undefined || other === undefined) return one ?? other;
-  return one.compare(other) < 0 ? one : other;
+  return compareBytes(one, other) < 0 ? one : other;
 }
 
 /** The first key after all that begin with the prefix; undefined: there is none. */
-function endOfPrefix(prefix: Buffer): Buffer | undefined {
+export function endOfPrefix(prefix: Buffer): Buffer | undefined {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;
   if (length === 0) return undefined;
-  const end = Buffer.from(prefix.subarray(0, length));
+  const end = sliceBytes(prefix, 0, length);
   end[length - 1]! += 1;
   return end;
 }

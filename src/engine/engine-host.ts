@@ -10,13 +10,14 @@
  *
  * Invariant: after a failed checkpoint there is no other; the frozen ledgers stay, so that reads stay right.
  */
-import { invariant, QuoinError } from '../base/errors.js';
+import { asError, invariant, QuoinError } from '../base/errors.js';
 import { elementsIdOf, isOfElements, ownerIdOf, placesOf } from '../base/key-places.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import type { Clock } from '../env/env.js';
 import { ENGINES, isEngine } from './engines.js';
 import { ElementOrder } from './key-order/element-order.js';
 import { KeyOrder } from './key-order/key-order.js';
+import { PageCache } from './key-order/page-cache.js';
 import type { LedgeredEngine } from './ledger.js';
 import { DAMAGE_NOTE, LedgerEngine, type LedgerEngineOptions, ledgerEngineNotes } from './ledger-engine.js';
 import { MemoryEngine } from './memory/memory-engine.js';
@@ -77,6 +78,7 @@ export class EngineHost {
   readonly #disksBelowMemory = new Map<string, DiskTable>();
   /** Memory engines that were loaded before they are opened. */
   readonly #loaded = new Map<string, PersistentMemoryEngine>();
+  readonly #orderPages = new PageCache();
   /** Tables that the next checkpoint removes. */
   #dropped = new Set<string>();
   /** Tables that the checkpoint in flight removes. */
@@ -108,7 +110,7 @@ export class EngineHost {
     const engine = await PersistentMemoryEngine.load(disk, { mergesRecords, places }, pause);
     this.#loaded.set(name, engine);
     if (!isOfElements(bucket.id)) return;
-    const order = new ElementOrder(engine, this.#openOrder(bucket));
+    const order = new ElementOrder(engine, this.#openOrder(bucket), this.#orderPages);
     engine.keyOrder = order;
     while (order.advance()) await pause(1);
   }
@@ -133,8 +135,10 @@ export class EngineHost {
     const engine = this.#make(bucket, name, isDropped);
     this.#restoreDamage(name, engine);
     this.#add(name, engine, isDropped);
-    if (isOfElements(bucket.id)) engine.keyOrder ??= new ElementOrder(engine, this.#openOrder(bucket));
-    else if (bucket.slot !== undefined) engine.keyOrder = new KeyOrder(engine, this.#openOrder(bucket));
+    if (isOfElements(bucket.id))
+      engine.keyOrder ??= new ElementOrder(engine, this.#openOrder(bucket), this.#orderPages);
+    else if (bucket.slot !== undefined)
+      engine.keyOrder = new KeyOrder(engine, this.#openOrder(bucket), this.#orderPages);
     return engine;
   }
 
@@ -252,7 +256,7 @@ export class EngineHost {
 
   /** Memory taken by writes that are not written back yet, of both generations and all buckets. */
   ledgerBytes(): number {
-    let bytes = 0;
+    let bytes = this.#orderPages.dirtyBytes;
     for (const engine of this.#engines.values()) bytes += engine.ledgerBytes();
     return bytes;
   }
@@ -294,6 +298,7 @@ export class EngineHost {
   ): void {
     invariant(!this.#checkpointing, 'a checkpoint begins while another one is in flight');
     this.#checkpointing = true;
+    if (this.#failure === undefined) this.#flushOrders();
     const failure = this.#failure;
     if (failure !== undefined) {
       this.#clock.defer(() => {
@@ -343,6 +348,15 @@ export class EngineHost {
     });
   }
 
+  /** Puts the changed pages of all key orders into their ledgers. That reads the disk, so it may meet damage. */
+  #flushOrders(): void {
+    try {
+      this.#orderPages.flush();
+    } catch (error) {
+      this.#failure = asError(error);
+    }
+  }
+
   #takeDropped(store: DiskStore, notes: Map<string, Buffer | undefined>): void {
     const dropping = this.#dropped;
     this.#dropped = new Set();
@@ -363,7 +377,7 @@ export class EngineHost {
 
   /** Memory that the engines use. */
   memoryBytes(): number {
-    let bytes = 0;
+    let bytes = this.#orderPages.memoryBytes;
     for (const engine of this.#engines.values()) bytes += engine.memoryBytes();
     return bytes;
   }

@@ -13,9 +13,10 @@
 import { DecodeError } from '../base/bytes.js';
 import { QuoinError } from '../base/errors.js';
 import { type KeyPlaces, SPREAD } from '../base/key-places.js';
+import { compareBytes, sliceBytes } from '../base/short-bytes.js';
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
 import { recordChecksum, recordDigest } from './checksum.js';
-import { Damage, RecordDamaged } from './damage.js';
+import { Damage, RecordDamaged, unlessDamaged } from './damage.js';
 import type { KeyOrder } from './key-order/key-order.js';
 import { Ledger, type LedgeredEngine, type LedgerGeneration, type WriteBack } from './ledger.js';
 import { mergeOrder } from './merge-order.js';
@@ -71,6 +72,9 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   #isRecounted = false;
   /** One request may ask for a value a thousand times, and the disk store copies it each time. */
   #lastRead: LastRead | undefined;
+  /** The last key that the disk did not have. A command looks a new key up before it writes it, and the write would do so again. */
+  #missedKey: Buffer | undefined;
+  #missedToken = 0;
   // Digest and bytes of the present record of the key being written, as `put` or `findPresent` found it.
   #presentDigest = 0;
   #presentBytes = 0;
@@ -166,10 +170,10 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   #readRecord(token: number, key: Buffer): EngineRecord | undefined {
     try {
       const record = this.#disk.get(token, key);
-      // In a slot without keys no damaged one can have been missed.
-      if (record === undefined && !this.#hasFreeTokens && this.#statistics.keysInSlot(slotOfToken(token)) > 0)
-        this.#disk.checkAbsence?.(token, key);
-      return record;
+      if (record !== undefined) return record;
+      if (this.#mayBeHidden(token, key)) this.#disk.checkAbsence?.(token, key);
+      this.#noteMiss(token, key);
+      return undefined;
     } catch (error) {
       if (!(error instanceof RecordDamaged)) throw error;
       this.#noteDamaged(error);
@@ -178,10 +182,30 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     }
   }
 
+  #noteMiss(token: number, key: Buffer): void {
+    this.#missedToken = token;
+    this.#missedKey = sliceBytes(key);
+  }
+
+  /** Returns whether damage may hide this key, which the disk has not found. */
+  #mayBeHidden(token: number, key: Buffer): boolean {
+    if (this.#hasFreeTokens || this.#disk.checkAbsence === undefined) return false;
+    // The order is a second witness, in another table and under its own checksums.
+    return this.#statistics.keysInSlot(slotOfToken(token)) > 0 && this.keyOrder?.excludes(key) !== true;
+  }
+
   /** The summary of a record. Also undefined when its head is damaged, since nothing is known of it then. */
   #readSummary(token: number, key: Buffer): RecordSummary | undefined {
+    if (
+      token === this.#missedToken &&
+      this.#missedKey !== undefined &&
+      compareBytes(key, this.#missedKey) === 0
+    )
+      return undefined;
     try {
-      return this.#disk.summary(token, key);
+      const summary = this.#disk.summary(token, key);
+      if (summary === undefined) this.#noteMiss(token, key);
+      return summary;
     } catch (error) {
       if (!(error instanceof RecordDamaged)) throw error;
       this.#noteDamaged(error);
@@ -334,11 +358,28 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
 
   /** `isPresent`: the record is in the statistics, as remembered. */
   #discard(token: number, key: Buffer, isPresent: boolean): void {
+    const { active } = this.#ledger;
+    // A record that was written and removed between two checkpoints never reaches the disk.
+    if (this.damage.size === 0 && this.#isOnlyInActive(token, key)) active.table.remove(token, key);
+    else active.putTombstone(token, key);
     if (this.damage.size > 0) this.damage.heal(token, key);
-    this.#ledger.active.putTombstone(token, key);
     if (isPresent) this.#count(token, -1, -this.#presentDigest, -this.#presentBytes);
     else if (!this.#recount.isEmpty) this.#recount.countSmall();
     this.keyOrder?.remove(key);
+  }
+
+  /** Returns whether the active generation has an entry for the key that hides no record, not even a damaged one. */
+  #isOnlyInActive(token: number, key: Buffer): boolean {
+    const slot = slotOfToken(token);
+    const { active, below } = this.#ledger;
+    if (active.table.find(token, key) === 0) return false;
+    if (active.hidesSlot(slot)) return true;
+    if (below !== undefined) {
+      const found = below.table.find(token, key);
+      if (found !== 0) return below.table.isTombstone(found);
+      if (below.hidesSlot(slot)) return true;
+    }
+    return unlessDamaged(() => this.#disk.summary(token, key) === undefined) === true;
   }
 
   scan(fromToken: number, toToken: number, visitor: ScanVisitor): void {
@@ -490,6 +531,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
 
   writtenBack(): void {
     this.#lastRead = undefined;
+    this.#missedKey = undefined;
     this.#ledger.writtenBack();
   }
 }

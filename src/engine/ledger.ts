@@ -139,6 +139,8 @@ export class Ledger {
     invariant(this.frozen === undefined, 'a ledger is frozen while another generation is written back');
     if (this.active.isEmpty) {
       this.below = undefined;
+      // Records that came and went have left their memory behind, which counts against the limit of the ledgers.
+      if (this.active.memoryBytes > 0) this.active = new LedgerGeneration();
       return undefined;
     }
     this.below = this.active;

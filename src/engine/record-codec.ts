@@ -23,6 +23,7 @@
 import { createHash } from 'node:crypto';
 import { QuoinError } from '../base/errors.js';
 import { type KeyPlaces, SPREAD } from '../base/key-places.js';
+import { copyBytes } from '../base/short-bytes.js';
 import { checksumOf, recordChecksum, recordDigest } from './checksum.js';
 import { RecordDamaged, shownKey } from './damage.js';
 import { bucketOfTable } from './table-names.js';
@@ -58,7 +59,7 @@ export function diskKey(token: number, key: Uint8Array): Buffer {
   }
   const bytes = Buffer.allocUnsafe(TOKEN_BYTES + key.length);
   bytes.writeUIntBE(token, 0, TOKEN_BYTES);
-  bytes.set(key, TOKEN_BYTES);
+  copyBytes(key, 0, key.length, bytes, TOKEN_BYTES);
   return bytes;
 }
 

@@ -3,6 +3,7 @@
  * and for walking along the keys.
  */
 import { invariant } from '../base/errors.js';
+import { compareBytes } from '../base/short-bytes.js';
 import { TOKEN_END } from '../base/slots.js';
 import { RecordDamaged } from './damage.js';
 import {
@@ -52,7 +53,7 @@ export abstract class StoredTable implements DiskTable {
     if (bytes === undefined) return undefined;
     try {
       const stored = decodeRecord(this.name, storedKey, bytes);
-      invariant(stored.key.equals(key), 'two keys have the same SHA-256');
+      invariant(compareBytes(stored.key, key) === 0, 'two keys have the same SHA-256');
       return stored.record;
     } catch (error) {
       throw withKey(error, key);

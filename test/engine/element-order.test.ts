@@ -1,13 +1,14 @@
 /** The order of elements when many are added in a batch. */
 import { expect, test, vi } from 'vitest';
 import { ElementOrder } from '../../src/engine/key-order/element-order.js';
+import { PageCache } from '../../src/engine/key-order/page-cache.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 
 const TOKEN = 4;
 
-function createOrder() {
+function createOrder(cache?: PageCache) {
   const [engine, pages] = [new MemoryEngine(), new MemoryEngine()];
-  const order = new ElementOrder(engine, pages);
+  const order = new ElementOrder(engine, pages, cache);
   return { order, pages, engine };
 }
 
@@ -62,8 +63,8 @@ test('a batch shows its keys to reads, and keeps them when its work fails', () =
   expect(listKeys(order)).toEqual(['a', 'b']);
 });
 
-test('a batch writes far fewer pages than keys', () => {
-  const { order, pages } = createOrder();
+test('a batch writes far fewer pages than keys, also when few pages are cached', () => {
+  const { order, pages } = createOrder(new PageCache(16_000));
   const writes = vi.spyOn(pages, 'put');
   order.batch(() => {
     for (let number = 0; number < 5000; number++) order.add(Buffer.from(`key ${(number * 7919) % 5000}`));

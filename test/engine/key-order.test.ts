@@ -8,8 +8,9 @@ import { isInRange, type KeyRange } from '../../src/base/key-range.js';
 import { TOKEN_END } from '../../src/base/slots.js';
 import { ENGINES, isSideEngine } from '../../src/engine/engines.js';
 import { KeyOrder } from '../../src/engine/key-order/key-order.js';
-import { readPage, writePage } from '../../src/engine/key-order/key-page.js';
+import { KeyPage } from '../../src/engine/key-order/key-page.js';
 import { KeyTree } from '../../src/engine/key-order/key-tree.js';
+import { PageCache } from '../../src/engine/key-order/page-cache.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { Engine } from '../../src/engine/types.js';
 import { effort } from '../support/effort.js';
@@ -232,19 +233,50 @@ test('the order of many keys in memory is built by several reads, while keys com
 });
 
 test('a page of keys is stored as docs/formats/store.md says', () => {
-  const entries = ['', 'user:1', 'user:12', 'user:2'].map((name, child) => ({
-    key: Buffer.from(name),
-    child,
-  }));
-  const page = writePage(entries);
-  expect(page.toString('hex')).toBe('000000' + '0006757365723a3101' + '06013202' + '05013203');
-  expect(readPage(page)).toEqual(entries);
+  const names = ['', 'user:1', 'user:12', 'user:2'];
+  const page = new KeyPage(1);
+  for (const child of [2, 0, 3, 1]) page.add(Buffer.from(names[child]!), child);
+  expect(page.view().toString('hex')).toBe('000000' + '0006757365723a3101' + '06013202' + '05013203');
+  const loaded = new KeyPage(1, page.view());
+  expect(names.map((_, index) => loaded.keyAt(index).toString())).toEqual(names);
+  expect(loaded.children).toEqual([0, 1, 2, 3]);
+});
+
+test('a page that is changed in place has the bytes of one that is written in order', () => {
+  const write = (keys: readonly Buffer[]): KeyPage => {
+    const page = new KeyPage(1);
+    for (const key of keys) page.add(key, key.length);
+    return page;
+  };
+  const uniqueKeys = fc.uniqueArray(KEYS, {
+    minLength: 4,
+    maxLength: 20,
+    selector: (key) => key.toString('latin1'),
+  });
+  fc.assert(
+    fc.property(uniqueKeys, fc.nat(), fc.nat(), (keys, one, other) => {
+      const page = write(keys);
+      page.remove(page.find(keys[0]!), keys[0]!);
+      const sorted = keys.slice(1).sort((a, b) => a.compare(b));
+      const first = one % sorted.length;
+      const count = 1 + (other % (sorted.length - first));
+      page.removeAll(first, first + count);
+      sorted.splice(first, count);
+      return page.count === sorted.length && page.view().equals(write(sorted).view());
+    }),
+    { seed: 3, numRuns: effort(100) },
+  );
 });
 
 describe('a tree that was asked for a rank', () => {
-  test('knows the place of each key, whatever changes', () => {
+  test.each([
+    ['all', 2 ** 24],
+    ['some', 100_000],
+    ['none', 1],
+  ])('knows the place of each key, whatever changes, with %s of its pages cached', (_share, maxBytes) => {
     const pages = new MemoryEngine();
-    const tree = new KeyTree(pages);
+    const cache = new PageCache(maxBytes);
+    const tree = new KeyTree(pages, cache);
     tree.begin();
     expect(tree.keyCount).toBe(0);
     const random = seededRandom(5);
@@ -262,6 +294,7 @@ describe('a tree that was asked for a rank', () => {
           present.delete(key);
         }
       }
+      expect(cache.memoryBytes).toBeLessThan(maxBytes + 50_000);
       const start = integer(20_000);
       const range = { from: Buffer.from(keyOf(start)), to: Buffer.from(keyOf(start + integer(8000))) };
       tree.removeRange(range);
@@ -275,7 +308,13 @@ describe('a tree that was asked for a rank', () => {
       expect(tree.keyAt(sorted.length)).toBeUndefined();
       expect(tree.rankOf(Buffer.from('~'))).toBe(sorted.length);
     }
+    cache.flush();
+    expect([cache.memoryBytes, cache.dirtyBytes]).toEqual([0, 0]);
+    const stored: string[] = [];
+    new KeyTree(pages, new PageCache()).walk(EVERYTHING, true, (key) => stored.push(key.toString()) > 0);
+    expect(stored.join()).toBe([...present].sort().reverse().join());
     tree.removeRange(EVERYTHING);
+    cache.flush();
     expect([tree.keyCount, pages.keyCount()]).toEqual([0, 1]);
   });
 });
@@ -283,7 +322,8 @@ describe('a tree that was asked for a rank', () => {
 describe('a tree of keys', () => {
   test('has them in order, however they come and go, and shrinks with them', () => {
     const pages = new MemoryEngine();
-    const tree = new KeyTree(pages);
+    const cache = new PageCache();
+    const tree = new KeyTree(pages, cache);
     tree.begin();
     const random = seededRandom(17);
     const integer = (bound: number): number => Math.floor(random() * bound);
@@ -304,11 +344,13 @@ describe('a tree of keys', () => {
       const found: string[] = [];
       tree.walk(EVERYTHING, false, (key) => found.push(key.toString()) > 0);
       expect(found).toEqual([...present].sort());
+      cache.flush();
       most = Math.max(most, pages.keyCount());
     }
     // More than one inner page has entries for.
     expect(most).toBeGreaterThan(300);
     for (const name of present) tree.remove(Buffer.from(name));
+    cache.flush();
     expect(pages.keyCount()).toBe(1);
   });
 });

@@ -1,7 +1,10 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { slotOfToken, tokenOf } from '../../src/base/slots.js';
 import { RecordDamaged } from '../../src/engine/damage.js';
+import { KeyOrder } from '../../src/engine/key-order/key-order.js';
+import { PageCache } from '../../src/engine/key-order/page-cache.js';
 import { LedgerEngine, RECOUNT_NOTE } from '../../src/engine/ledger-engine.js';
+import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { DiskTable } from '../../src/engine/types.js';
 
 const KEY = Buffer.from('key');
@@ -50,4 +53,99 @@ test('a slot that was counted anew and found empty is still empty after another 
   for (const [name, bytes] of rebuilt.freeze()!.notes) notes.set(name, bytes);
   const engine = new LedgerEngine('lmdb', EMPTY, note);
   expect([engine.keyCount(), engine.digestOfSlot(slotOfToken(TOKEN))]).toEqual([0, 0]);
+});
+
+/** Writes both generations back, so that the next lookup goes to the disk. */
+function emptyLedger(engine: LedgerEngine): void {
+  engine.freeze();
+  engine.writtenBack();
+  engine.freeze();
+}
+
+describe('a key that the disk does not find', () => {
+  const value = Buffer.from('value');
+  const other = Buffer.from('{key}other');
+
+  function openOrdered() {
+    const checkAbsence = vi.fn();
+    const engine = new LedgerEngine('lmdb', { ...EMPTY, checkAbsence }, () => undefined);
+    const pages = new MemoryEngine();
+    const cache = new PageCache();
+    engine.keyOrder = new KeyOrder(engine, pages, cache);
+    engine.put(TOKEN, KEY, value, 1, 0);
+    emptyLedger(engine);
+    cache.flush();
+    return { engine, pages, checkAbsence };
+  }
+
+  test('is checked for damage at each read when the order has it, and never when the order lacks it', () => {
+    const { engine, checkAbsence } = openOrdered();
+    engine.get(tokenOf(other), other);
+    expect(checkAbsence).not.toHaveBeenCalled();
+    engine.get(TOKEN, KEY);
+    engine.get(TOKEN, KEY);
+    expect(checkAbsence).toHaveBeenCalledTimes(2);
+  });
+
+  test('is checked for damage when the order is lost', () => {
+    const { engine, pages, checkAbsence } = openOrdered();
+    pages.clear();
+    engine.get(tokenOf(other), other);
+    expect(checkAbsence).toHaveBeenCalledOnce();
+  });
+
+  test('is looked up again after a checkpoint', () => {
+    const summary = vi.fn<DiskTable['summary']>();
+    const engine = new LedgerEngine('lmdb', { ...EMPTY, summary }, () => undefined);
+    engine.put(tokenOf(other), other, value, 1, 0);
+    expect(engine.versionOf(TOKEN, KEY)).toBe(0);
+    engine.put(TOKEN, KEY, value, 2, 0);
+    expect(summary).toHaveBeenCalledOnce();
+    summary.mockReturnValue({ digest: 5, dataBytes: 8, version: 2, expiresAtMs: 0, checksum: 0 });
+    emptyLedger(engine);
+    expect(engine.versionOf(TOKEN, KEY)).toBe(2);
+  });
+});
+
+test('an order that is built from the disk reports a key that damage has changed', () => {
+  const changed = Buffer.from('kez');
+  const summary = { digest: 5, dataBytes: 9, version: 1, expiresAtMs: 0, checksum: 0 };
+  const disk: DiskTable = {
+    ...EMPTY,
+    scanSummaries: (_from, _to, visit) => void visit(TOKEN, changed, summary),
+    get: () => {
+      throw new RecordDamaged('it fails its checksum', { token: TOKEN, key: changed, version: 1 });
+    },
+  };
+  const engine = new LedgerEngine('lmdb', disk, (name) => (name === RECOUNT_NOTE ? KEY : undefined));
+  const order = new KeyOrder(engine, new MemoryEngine());
+  expect(() => order.walk({ from: KEY, to: undefined }, false, () => true)).toThrow('a key is damaged');
+});
+
+describe('a record that is written and removed between two checkpoints', () => {
+  function writeAndRemove(engine: LedgerEngine): number {
+    engine.put(TOKEN, KEY, Buffer.from('new'), 8, 0);
+    engine.remove(TOKEN, KEY);
+    return [...(engine.freeze()?.writes ?? [])].length;
+  }
+
+  test('leaves nothing to write and no memory', () => {
+    const engine = new LedgerEngine('lmdb', EMPTY, () => undefined);
+    expect([writeAndRemove(engine), engine.ledgerBytes()]).toEqual([0, 0]);
+  });
+
+  test('leaves a tombstone over a record of the last checkpoint', () => {
+    const engine = new LedgerEngine('lmdb', EMPTY, () => undefined);
+    engine.put(TOKEN, KEY, Buffer.from('old'), 7, 0);
+    engine.freeze();
+    engine.writtenBack();
+    expect(writeAndRemove(engine)).toBe(1);
+  });
+
+  test('leaves a tombstone over a damaged record', () => {
+    const summary = (): never => {
+      throw new RecordDamaged('its head is damaged', { token: TOKEN, key: KEY, version: 0 });
+    };
+    expect(writeAndRemove(new LedgerEngine('lmdb', { ...EMPTY, summary }, () => undefined))).toBe(1);
+  });
 });

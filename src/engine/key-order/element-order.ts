@@ -7,9 +7,11 @@
  * Invariant: the order has exactly the keys of its engine.
  */
 import { slotPrefix } from '../../base/key-places.js';
-import { type KeyRange, restOfRange } from '../../base/key-range.js';
+import { type KeyRange, rangeBefore } from '../../base/key-range.js';
+import { encodeLatin1 } from '../../base/short-bytes.js';
 import type { Engine, KeyRanks, OrderVisitor } from '../types.js';
 import { KeyOrder } from './key-order.js';
+import type { PageCache } from './page-cache.js';
 
 export class ElementOrder extends KeyOrder implements KeyRanks {
   readonly ranks: KeyRanks = this;
@@ -18,8 +20,8 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
   /** During a batch, the new keys that are not in the tree yet. */
   #pending: string[] | undefined;
 
-  constructor(engine: Engine, pages: Engine) {
-    super(engine, pages);
+  constructor(engine: Engine, pages: Engine, cache?: PageCache) {
+    super(engine, pages, cache);
     this.#engine = engine;
   }
 
@@ -46,11 +48,12 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
   }
 
   #flush(): void {
-    if (this.#pending !== undefined) this.#addAll(this.#pending.splice(0));
+    if (this.#pending !== undefined && this.#pending.length > 0) this.#addAll(this.#pending.splice(0));
   }
 
+  /** Sorted keys visit each page once, also in a tree that is larger than the cache. */
   #addAll(keys: string[]): void {
-    if (keys.length > 0 && this.isBegun) this.attempt(() => this.tree.addSorted(keys.sort()));
+    for (const key of keys.sort()) super.add(encodeLatin1(key));
   }
 
   protected override clearOne(slot: number): void {
@@ -81,14 +84,14 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
     let rest = range;
     let last: Buffer | undefined;
     const visit = (key: Buffer): boolean => {
-      if (last?.equals(key) === true) return true;
       last = key;
       return visitor(key);
     };
     for (;;) {
       this.#finish();
       if (this.attempt(() => this.tree.walk(rest, isReverse, visit))) return true;
-      if (last !== undefined) rest = restOfRange(range, last, isReverse);
+      // The tree was lost. The walk goes on behind the last key in a new one.
+      if (last !== undefined) rest = rangeBefore(range, last, !isReverse);
     }
   }
 

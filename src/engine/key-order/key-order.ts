@@ -4,11 +4,12 @@
  *
  * Invariant: a complete tree has every key of the engine. It may have others, so readers look each key up.
  */
-import { DecodeError } from '../../base/bytes.js';
 import type { KeyRange } from '../../base/key-range.js';
-import { TOKEN_END } from '../../base/slots.js';
+import { hash32, TOKEN_END, TOKENS_PER_SLOT } from '../../base/slots.js';
+import { wholeRecord } from '../damage.js';
 import type { Engine, OrderedKeys, OrderVisitor } from '../types.js';
-import { KeyTree, LostPage } from './key-tree.js';
+import { KeyTree } from './key-tree.js';
+import { LostPage, PageCache } from './page-cache.js';
 
 /** Keys that one read adds to an incomplete tree: some milliseconds of work. */
 const ADDED_KEYS = 2000;
@@ -20,9 +21,9 @@ export class KeyOrder implements OrderedKeys {
   #builtTo = 0;
 
   /** `pages`: an engine for the tree alone. */
-  constructor(engine: Engine, pages: Engine) {
+  constructor(engine: Engine, pages: Engine, cache = new PageCache()) {
     this.#engine = engine;
-    this.tree = new KeyTree(pages);
+    this.tree = new KeyTree(pages, cache);
     if (this.tree.isComplete) this.#builtTo = TOKEN_END;
     else if (engine.keyCount() === 0 && engine.damage.size === 0) this.clear();
   }
@@ -34,6 +35,16 @@ export class KeyOrder implements OrderedKeys {
 
   remove(key: Buffer): void {
     if (this.isBegun) this.attempt(() => this.tree.remove(key));
+  }
+
+  /** Returns true when the order proves that the engine lacks this key. It changes nothing, so a walk's visitor may call it. */
+  excludes(key: Buffer): boolean {
+    try {
+      return this.isBuilt && !this.tree.has(key);
+    } catch (error) {
+      if (error instanceof LostPage) return false;
+      throw error;
+    }
   }
 
   /** The engine has no keys any more. */
@@ -79,7 +90,7 @@ export class KeyOrder implements OrderedKeys {
       use();
       return true;
     } catch (error) {
-      if (!(error instanceof LostPage) && !(error instanceof DecodeError)) throw error;
+      if (!(error instanceof LostPage)) throw error;
       this.startAgain();
       return false;
     }
@@ -93,7 +104,7 @@ export class KeyOrder implements OrderedKeys {
   /** Adds the next keys, in the order of their tokens. */
   #build(): void {
     if (this.#builtTo === 0) this.tree.begin();
-    const keys: Buffer[] = [];
+    const keys: { readonly token: number; readonly key: Buffer }[] = [];
     let reached = TOKEN_END;
     let lastToken = -1;
     this.#engine.scanVersions(this.#builtTo, TOKEN_END, (token, key) => {
@@ -102,10 +113,14 @@ export class KeyOrder implements OrderedKeys {
         return false;
       }
       lastToken = token;
-      keys.push(key);
+      keys.push({ token, key });
       return true;
     });
-    for (const key of keys) this.tree.add(key);
+    for (const { token, key } of keys) {
+      // The scan does not verify keys, and `excludes` relies on them. Reading the record reports a key that damage has changed.
+      if (hash32(key) * 4 !== token % TOKENS_PER_SLOT) wholeRecord(this.#engine, token, key);
+      this.tree.add(key);
+    }
     this.#builtTo = reached;
     if (reached === TOKEN_END) this.tree.complete();
   }

@@ -1,6 +1,6 @@
 /**
  * One page of a key tree: sorted keys, each of them as what differs from the key before it, so that long keys with a common beginning
- * take little room. A page is changed by making a new one.
+ * take little room. A page is searched and changed in the form in which it is stored, so loading and storing it cost one copy each.
  *
  *   entry = shared varint, length varint, bytes, child varint
  *
@@ -10,17 +10,23 @@
  * The search uses what sorted keys have in common: an entry that shares more with the key before it than the sought key does comes before
  * the sought key too, and one that shares less comes after it. Only the others are compared.
  */
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { varintBytes, writeVarint } from '../../base/bytes.js';
+import { copyBytes, countSharedBytes } from '../../base/short-bytes.js';
+import type { OrderVisitor } from '../types.js';
 
-export interface PageEntry {
-  readonly key: Buffer;
-  readonly child: number;
-}
+/** A page's buffer grows by this much more than it needs. */
+const SPARE_BYTES = 256;
+const OBJECT_BYTES = 400;
+/** The lists of an inner page's children and their counts take up to this many times the bytes of its entries. */
+const LIST_FACTOR = 4;
+const NO_KEY = Buffer.alloc(0);
 
-/** Where a key is in a page, or belongs. */
+/** Where a key is in a page, or belongs. It is valid until the page changes. */
 export interface Place {
   readonly isFound: boolean;
-  /** Position of the entry with the key, or of the one that follows it; the page's length: none follows. */
+  /** Number of entries before the key. */
+  readonly index: number;
+  /** Position of the entry with the key, or of the one that follows it; the page's size when none follows. */
   readonly at: number;
   /** The child of the last entry that does not come after the key. */
   readonly child: number;
@@ -29,208 +35,251 @@ export interface Place {
   readonly sharedAfter: number;
 }
 
-interface RawEntry {
-  readonly shared: number;
-  readonly bytes: Buffer;
-  readonly child: number;
-  readonly end: number;
-}
-
-function rawEntryAt(page: Buffer, at: number): RawEntry {
-  const reader = new ByteReader(page, at);
-  const shared = reader.varint();
-  const bytes = reader.bytes();
-  const child = reader.varint();
-  return { shared, bytes, child, end: reader.position };
-}
-
-function rawEntry(shared: number, parts: readonly Buffer[], child: number): Buffer {
-  const writer = new ByteWriter(32);
-  writer.varint(shared);
-  writer.varint(parts.reduce((sum, { length }) => sum + length, 0));
-  for (const part of parts) writer.raw(part);
-  writer.varint(child);
-  return writer.take();
-}
-
-/** Where `integerAt` has stopped. Not a reader of its own: a search reads hundreds of integers. */
+/** Where `readVarint` has stopped. A search reads hundreds of integers, so it does not create a reader. */
 let position = 0;
+/** The positions of the entries that `keyAt` has passed. */
+const passed: number[] = [];
 
-/** The varint at a position of a page. */
-function integerAt(page: Buffer, at: number): number {
-  let byte = page[at]!;
+function readVarint(bytes: Buffer, at: number): number {
+  let byte = bytes[at]!;
   let value = byte & 0x7f;
   for (let scale = 128; byte >= 0x80; scale *= 128) {
-    byte = page[++at]!;
+    byte = bytes[++at]!;
     value += (byte & 0x7f) * scale;
   }
   position = at + 1;
   return value;
 }
 
-export function findPlace(page: Buffer, key: Buffer): Place {
-  /** Bytes that the key shares with the entry before. */
-  let matched = 0;
-  let child = 0;
-  for (let at = 0; at < page.length; at = position) {
-    const shared = integerAt(page, at);
-    if (shared < matched) return { isFound: false, at, child, sharedBefore: matched, sharedAfter: shared };
-    const length = integerAt(page, position);
-    const start = position;
-    const ownChild = integerAt(page, start + length);
-    if (shared === matched) {
+/** Returns the position of the next entry. */
+function skipEntry(bytes: Buffer, at: number): number {
+  while (bytes[at++]! >= 0x80);
+  const length = bytes[at]!;
+  at = length < 0x80 ? at + 1 + length : readVarint(bytes, at) + position;
+  while (bytes[at++]! >= 0x80);
+  return at;
+}
+
+export class KeyPage {
+  readonly number: number;
+  /** Number of entries. */
+  count = 0;
+  sizeBytes: number;
+  /** For the tree: the number of keys below each child. Every change of the page resets it. */
+  childCounts: number[] | undefined;
+  #bytes: Buffer;
+  #children: readonly number[] | undefined;
+
+  /** Copies the stored bytes. */
+  constructor(number: number, stored: Buffer = NO_KEY) {
+    this.number = number;
+    this.sizeBytes = stored.length;
+    // A buffer from the shared pool would keep the whole pool in memory.
+    this.#bytes = Buffer.allocUnsafeSlow(stored.length + SPARE_BYTES);
+    this.#bytes.set(stored);
+    for (let at = 0; at < stored.length; at = skipEntry(stored, at)) this.count++;
+  }
+
+  /** The page as it is stored. The view is valid until the page changes. */
+  view(): Buffer {
+    return this.#bytes.subarray(0, this.sizeBytes);
+  }
+
+  get isLeaf(): boolean {
+    return this.count === 0 || this.#readChild(0) === 0;
+  }
+
+  get memoryBytes(): number {
+    return OBJECT_BYTES + this.#bytes.length * (this.isLeaf ? 1 : 1 + LIST_FACTOR);
+  }
+
+  /** The children of an inner page, in order. */
+  get children(): readonly number[] {
+    if (this.#children !== undefined) return this.#children;
+    const children: number[] = [];
+    for (let at = 0; at < this.sizeBytes; at = position) children.push(this.#readChild(at));
+    this.#children = children;
+    return children;
+  }
+
+  #readChild(at: number): number {
+    const bytes = this.#bytes;
+    readVarint(bytes, at);
+    return readVarint(bytes, readVarint(bytes, position) + position);
+  }
+
+  find(key: Buffer): Place {
+    const bytes = this.#bytes;
+    const { sizeBytes } = this;
+    /** Bytes that the key shares with the entry before. */
+    let matched = 0;
+    let before = -1;
+    let index = 0;
+    let at = 0;
+    let sharedAfter = 0;
+    for (; at < sizeBytes; before = at, at = skipEntry(bytes, at), index++) {
+      let shared = bytes[at]!;
+      if (shared >= 0x80) shared = readVarint(bytes, at);
+      if (shared > matched) continue;
+      if (shared < matched) {
+        sharedAfter = shared;
+        break;
+      }
+      readVarint(bytes, at);
+      const length = readVarint(bytes, position);
+      const start = position;
+      const most = Math.min(length, key.length - matched);
       let same = 0;
-      while (same < length && page[start + same] === key[matched + same]) same++;
+      while (same < most && bytes[start + same] === key[matched + same]) same++;
       const reached = matched + same;
-      if (same === length && reached === key.length)
-        return { isFound: true, at, child: ownChild, sharedBefore: matched, sharedAfter: reached };
-      if (same < length && (reached === key.length || page[start + same]! > key[reached]!))
-        return { isFound: false, at, child, sharedBefore: matched, sharedAfter: reached };
+      if (same === length && reached === key.length) {
+        const child = readVarint(bytes, start + length);
+        return { isFound: true, index, at, child, sharedBefore: matched, sharedAfter: reached };
+      }
+      if (same < length && (reached === key.length || bytes[start + same]! > key[reached]!)) {
+        sharedAfter = reached;
+        break;
+      }
       matched = reached;
     }
-    child = ownChild;
-  }
-  return { isFound: false, at: page.length, child, sharedBefore: matched, sharedAfter: 0 };
-}
-
-/** The children of the entries before a position, in order; in a leaf 0 for each key. */
-export function childrenBefore(page: Buffer, end = page.length): number[] {
-  const children: number[] = [];
-  for (let at = 0; at < end; at = position) {
-    integerAt(page, at);
-    const length = integerAt(page, position);
-    children.push(integerAt(page, position + length));
-  }
-  return children;
-}
-
-/** The keys of a page, each of which is put together only when it is asked for: most walks want one of a hundred. */
-export class PageKeys {
-  readonly #page: Buffer;
-  /** For each entry: its position, the length of its shared beginning, and the position and length of its own bytes. */
-  readonly #positions: number[] = [];
-  readonly #shared: number[] = [];
-  readonly #starts: number[] = [];
-  readonly #lengths: number[] = [];
-
-  constructor(page: Buffer) {
-    this.#page = page;
-    for (let at = 0; at < page.length; at = position) {
-      this.#positions.push(at);
-      this.#shared.push(integerAt(page, at));
-      const length = integerAt(page, position);
-      this.#starts.push(position);
-      this.#lengths.push(length);
-      integerAt(page, position + length);
-    }
+    const child = before < 0 ? 0 : this.#readChild(before);
+    return { isFound: false, index, at, child, sharedBefore: matched, sharedAfter };
   }
 
-  get count(): number {
-    return this.#positions.length;
-  }
-
-  /** Number of keys before this one, which need not be there. */
-  rankOf(key: Buffer): number {
-    const { at } = findPlace(this.#page, key);
-    return at === this.#page.length ? this.count : this.#positions.indexOf(at);
-  }
-
-  keyAt(rank: number): Buffer {
-    let missing = this.#shared[rank]! + this.#lengths[rank]!;
+  keyAt(index: number): Buffer {
+    const bytes = this.#bytes;
+    let at = 0;
+    for (let i = 0; i < index; i++, at = skipEntry(bytes, at)) passed[i] = at;
+    passed[index] = at;
+    let missing = readVarint(bytes, at) + readVarint(bytes, position);
     const key = Buffer.allocUnsafe(missing);
     // The key is filled from its end: each earlier entry that shares less has the bytes before.
-    for (let index = rank; missing > 0; index--) {
-      const shared = this.#shared[index]!;
+    for (let i = index; missing > 0; i--) {
+      const shared = readVarint(bytes, passed[i]!);
       if (shared >= missing) continue;
-      const start = this.#starts[index]!;
-      this.#page.copy(key, shared, start, start + missing - shared);
+      readVarint(bytes, position);
+      copyBytes(bytes, position, position + missing - shared, key, shared);
       missing = shared;
     }
     return key;
   }
-}
 
-/** The page with one more key. `place`: the result of `findPlace` for it. */
-export function withKey(page: Buffer, key: Buffer, child: number, place: Place): Buffer {
-  const { at, sharedBefore, sharedAfter } = place;
-  const parts = [page.subarray(0, at), rawEntry(sharedBefore, [key.subarray(sharedBefore)], child)];
-  if (at < page.length) {
-    const next = rawEntryAt(page, at);
-    parts.push(rawEntry(sharedAfter, [next.bytes.subarray(sharedAfter - next.shared)], next.child));
-    parts.push(page.subarray(next.end));
+  /** Visits the keys from `from` on. Returns false when the visitor has stopped the walk. */
+  walkForward(from: Buffer, visitor: OrderVisitor): boolean {
+    const bytes = this.#bytes;
+    // The first entry shares no more with the entry before it than with `from`.
+    let before = from;
+    for (let { at } = this.find(from); at < this.sizeBytes; at = skipEntry(bytes, at)) {
+      const shared = readVarint(bytes, at);
+      const length = readVarint(bytes, position);
+      const key = Buffer.allocUnsafe(shared + length);
+      copyBytes(before, 0, shared, key, 0);
+      copyBytes(bytes, position, position + length, key, shared);
+      if (!visitor(key)) return false;
+      before = key;
+    }
+    return true;
   }
-  return Buffer.concat(parts);
-}
 
-/** Returns the first key of a page that comes after `key`. `place`: the result of `findPlace` for it. */
-export function findNextKey(page: Buffer, key: Buffer, place: Place): Buffer | undefined {
-  const at = place.isFound ? rawEntryAt(page, place.at).end : place.at;
-  if (at === page.length) return undefined;
-  const { shared, bytes } = rawEntryAt(page, at);
-  return Buffer.concat([key.subarray(0, shared), bytes]);
-}
-
-/** Returns a leaf with more keys. They are sorted, and all belong at `place`, which `findPlace` has returned for the first one. */
-export function withKeys(page: Buffer, keys: readonly Buffer[], place: Place): Buffer {
-  const writer = new ByteWriter(2 * page.length + 64);
-  const write = (key: Buffer, shared: number): void => {
-    writer.varint(shared);
-    writer.varint(key.length - shared);
-    for (let i = shared; i < key.length; i++) writer.u8(key[i]!);
-    writer.varint(0);
-  };
-  writer.raw(page.subarray(0, place.at));
-  for (const [i, key] of keys.entries())
-    write(key, i === 0 ? place.sharedBefore : sharedBytes(keys[i - 1]!, key));
-  const next = findNextKey(page, keys[0]!, place);
-  if (next !== undefined) {
-    write(next, sharedBytes(keys.at(-1)!, next));
-    writer.raw(page.subarray(rawEntryAt(page, place.at).end));
+  /** Visits the keys before `to`, or all, the last one first. Returns false when the visitor has stopped the walk. */
+  walkBackward(to: Buffer | undefined, visitor: OrderVisitor): boolean {
+    for (let index = to === undefined ? this.count : this.find(to).index; index > 0; index--)
+      if (!visitor(this.keyAt(index - 1))) return false;
+    return true;
   }
-  return writer.take();
-}
 
-/** The page without the key that was found. */
-export function withoutKey(page: Buffer, { at }: Place): Buffer {
-  const removed = rawEntryAt(page, at);
-  const parts = [page.subarray(0, at)];
-  if (removed.end < page.length) {
-    const next = rawEntryAt(page, removed.end);
-    const shared = Math.min(removed.shared, next.shared);
-    // What the next key had in common with the removed one alone.
-    const regained = removed.bytes.subarray(0, next.shared - shared);
-    parts.push(rawEntry(shared, [regained, next.bytes], next.child), page.subarray(next.end));
+  /** Like `add`, for a caller that has the result of `find` for the key. */
+  insert({ at, sharedBefore, sharedAfter }: Place, key: Buffer, child: number): void {
+    const length = key.length - sharedBefore;
+    const entryBytes = varintBytes(sharedBefore) + varintBytes(length) + length + varintBytes(child);
+    if (at === this.sizeBytes) this.#resize(at, at, entryBytes);
+    else {
+      // The next entry loses the bytes that it shares with the new key alone.
+      const lostBytes = sharedAfter - readVarint(this.#bytes, at);
+      const nextLength = readVarint(this.#bytes, position) - lostBytes;
+      this.#resize(at, position + lostBytes, entryBytes + varintBytes(sharedAfter) + varintBytes(nextLength));
+      writeVarint(this.#bytes, writeVarint(this.#bytes, at + entryBytes, sharedAfter), nextLength);
+    }
+    const bytes = this.#bytes;
+    const start = writeVarint(bytes, writeVarint(bytes, at, sharedBefore), length);
+    copyBytes(key, sharedBefore, key.length, bytes, start);
+    writeVarint(bytes, start + length, child);
+    this.count++;
   }
-  return Buffer.concat(parts);
-}
 
-export function readPage(page: Buffer): PageEntry[] {
-  const entries: PageEntry[] = [];
-  let key = Buffer.alloc(0);
-  for (let at = 0; at < page.length; ) {
-    const { shared, bytes, child, end } = rawEntryAt(page, at);
-    key = shared === 0 ? Buffer.from(bytes) : Buffer.concat([key.subarray(0, shared), bytes]);
-    entries.push({ key, child });
-    at = end;
+  /** Removes a key that the page has. `place` is the result of `find` for it. */
+  remove({ at, sharedBefore }: Place, key: Buffer): void {
+    this.#removeEntries(at, skipEntry(this.#bytes, at), sharedBefore, key);
+    this.count--;
   }
-  return entries;
-}
 
-export function writePage(entries: readonly PageEntry[]): Buffer {
-  const parts: Buffer[] = [];
-  let before = Buffer.alloc(0);
-  for (const { key, child } of entries) {
-    const shared = sharedBytes(before, key);
-    parts.push(rawEntry(shared, [key.subarray(shared)], child));
-    before = key as Buffer<ArrayBuffer>;
+  /** Removes the entries with the indexes [first, end), of which there is at least one. */
+  removeAll(first: number, end: number): void {
+    const lastKey = this.keyAt(end - 1);
+    const sharedBefore = first === 0 ? 0 : countSharedBytes(this.keyAt(first - 1), lastKey);
+    this.#removeEntries(this.#locate(first), this.#locate(end), sharedBefore, lastKey);
+    this.count -= end - first;
   }
-  return Buffer.concat(parts);
-}
 
-/** Length of the common beginning. */
-export function sharedBytes(one: Buffer, other: Buffer): number {
-  const most = Math.min(one.length, other.length);
-  let shared = 0;
-  while (shared < most && one[shared] === other[shared]) shared++;
-  return shared;
+  /** Removes the bytes [at, next). `sharedBefore` is what the last removed key shares with the last key before `at`. */
+  #removeEntries(at: number, next: number, sharedBefore: number, lastKey: Buffer): void {
+    const nextShared = next === this.sizeBytes ? 0 : readVarint(this.#bytes, next);
+    if (nextShared <= sharedBefore) {
+      this.#resize(at, next, 0);
+      return;
+    }
+    // The next entry gets the bytes that it has shared with removed keys alone.
+    const gainedBytes = nextShared - sharedBefore;
+    const length = readVarint(this.#bytes, position) + gainedBytes;
+    this.#resize(at, position, varintBytes(sharedBefore) + varintBytes(length) + gainedBytes);
+    const start = writeVarint(this.#bytes, writeVarint(this.#bytes, at, sharedBefore), length);
+    copyBytes(lastKey, sharedBefore, nextShared, this.#bytes, start);
+  }
+
+  /** Returns the position of the entry with this index. */
+  #locate(index: number): number {
+    let at = 0;
+    for (let i = 0; i < index; i++) at = skipEntry(this.#bytes, at);
+    return at;
+  }
+
+  /** Adds a key that the page does not have. */
+  add(key: Buffer, child: number): void {
+    this.insert(this.find(key), key, child);
+  }
+
+  /** Gives the first entry of an inner page another key, which comes before the second one. */
+  replaceFirstKey(key: Buffer): void {
+    const child = this.#readChild(0);
+    this.removeAll(0, 1);
+    this.add(key, child);
+  }
+
+  /** Moves the entries from this index on to the end of another page, whose keys all come before them. */
+  moveTo(target: KeyPage, index: number): void {
+    const key = this.keyAt(index);
+    const { at, child } = this.find(key);
+    target.add(key, child);
+    const rest = skipEntry(this.#bytes, at);
+    const end = target.sizeBytes;
+    target.#resize(end, end, this.sizeBytes - rest);
+    copyBytes(this.#bytes, rest, this.sizeBytes, target.#bytes, end);
+    target.count += this.count - index - 1;
+    this.#resize(at, this.sizeBytes, 0);
+    this.count = index;
+  }
+
+  /** Replaces the bytes [start, end) with a gap of `length` bytes, which the caller fills. */
+  #resize(start: number, end: number, length: number): void {
+    const sizeBytes = this.sizeBytes + length - (end - start);
+    if (sizeBytes > this.#bytes.length) {
+      const grown = Buffer.allocUnsafeSlow(sizeBytes + SPARE_BYTES);
+      grown.set(this.#bytes);
+      this.#bytes = grown;
+    }
+    if (end < this.sizeBytes) this.#bytes.copyWithin(start + length, end, this.sizeBytes);
+    this.sizeBytes = sizeBytes;
+    this.#children = undefined;
+    this.childCounts = undefined;
+  }
 }

@@ -1,6 +1,6 @@
 /**
  * A B+ tree of keys in the order of their bytes. Its pages are records of an engine, so they are as durable as all that the engine has, and
- * change with its checkpoints.
+ * change with its checkpoints. Between two checkpoints they are changed in a cache (`page-cache.ts`).
  *
  * An inner page has an entry for each of its children: the first key that may be there. The first entry has the empty key, because its child
  * has all that comes before the second one. Pages that are not needed any more are removed, but the root stays where it is.
@@ -9,24 +9,11 @@
  * other.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { invariant } from '../../base/errors.js';
-import { isInRange, type KeyRange } from '../../base/key-range.js';
-import { hash32 } from '../../base/slots.js';
+import type { KeyRange } from '../../base/key-range.js';
+import { compareBytes, countSharedBytes } from '../../base/short-bytes.js';
 import type { Engine, OrderVisitor } from '../types.js';
-import {
-  childrenBefore,
-  findNextKey,
-  findPlace,
-  type PageEntry,
-  PageKeys,
-  type Place,
-  readPage,
-  sharedBytes,
-  withKey,
-  withKeys,
-  withoutKey,
-  writePage,
-} from './key-page.js';
+import { KeyPage, type Place } from './key-page.js';
+import { type PageCache, TreePages } from './page-cache.js';
 
 /** A larger page is split, unless it has few entries. */
 const MAX_PAGE_BYTES = 1024;
@@ -36,32 +23,26 @@ const MIN_PAGE_BYTES = MAX_PAGE_BYTES / 8;
 /** The number of the next new page. Absent while the tree is incomplete. */
 const HEAD = 0;
 const ROOT = 1;
-/** What an entry of a leaf usually takes besides the bytes of its key. */
-const ENTRY_BYTES = 3;
 const NOTHING = Buffer.alloc(0);
-
-/** A page of the tree cannot be read. */
-export class LostPage extends Error {
-  override readonly name = 'LostPage';
-}
 
 /** A page on the way to a key, and the key's place in it. */
 interface Step {
-  readonly number: number;
-  readonly page: Buffer;
+  readonly page: KeyPage;
   readonly place: Place;
 }
 
 export class KeyTree {
-  readonly #pages: Engine;
+  readonly #cache: PageCache;
+  readonly #pages: TreePages;
   #nextNumber = ROOT + 1;
   #isComplete = false;
   /** Number of keys in each page, or below it. Undefined: no rank was asked for. */
   #counts: Map<number, number> | undefined;
 
-  constructor(pages: Engine) {
-    this.#pages = pages;
-    const head = this.#find(HEAD);
+  constructor(pages: Engine, cache: PageCache) {
+    this.#cache = cache;
+    this.#pages = new TreePages(pages, cache);
+    const head = this.#pages.readRecord(HEAD);
     if (head === undefined) return;
     this.#nextNumber = new ByteReader(head).varint();
     this.#isComplete = true;
@@ -78,7 +59,7 @@ export class KeyTree {
     this.#isComplete = false;
     this.#nextNumber = ROOT + 1;
     this.#counts = undefined;
-    this.#write(ROOT, NOTHING);
+    this.#pages.save(new KeyPage(ROOT));
   }
 
   complete(): void {
@@ -86,157 +67,166 @@ export class KeyTree {
     this.#writeHead();
   }
 
+  has(key: Buffer): boolean {
+    for (let number = ROOT; ; ) {
+      const { child, isFound } = this.#pages.read(number).find(key);
+      if (child === 0) return isFound;
+      number = child;
+    }
+  }
+
   /** Harmless when the key is there already. */
   add(key: Buffer): void {
+    this.#cache.trim();
     const path = this.#pathTo(key);
-    if (path.at(-1)!.place.isFound) return;
+    if (path[path.length - 1]!.place.isFound) return;
     this.#recount(path, 1);
     this.#insert(path, key, 0);
   }
 
-  /** Adds sorted keys, which are latin-1 strings. Keys that become neighbours in a leaf share one descent and one write. */
-  addSorted(keys: readonly string[]): void {
-    for (let next = 0; next < keys.length; ) {
-      const key = Buffer.from(keys[next]!, 'latin1');
-      const path = this.#pathTo(key);
-      const { number, page, place } = path.at(-1)!;
-      if (place.isFound) {
-        next++;
-        continue;
-      }
-      const run = takeRun(keys, next, key, path);
-      this.#recount(path, run.length);
-      if (run.length === 1) this.#insert(path, key, 0);
-      else this.#write(number, withKeys(page, run, place));
-      next += run.length;
-    }
-  }
-
   /** Harmless when there is no such key. */
   remove(key: Buffer): void {
+    this.#cache.trim();
     const path = this.#pathTo(key);
-    const { number, page, place } = path.at(-1)!;
+    const { page, place } = path[path.length - 1]!;
     if (!place.isFound) return;
     this.#recount(path, -1);
     path.pop();
-    this.#shrink(path, number, withoutKey(page, place));
+    page.remove(place, key);
+    this.#shrink(path, page);
   }
 
   #recount(path: readonly Step[], change: number): void {
-    if (this.#counts !== undefined)
-      for (const { number } of path) this.#counts.set(number, this.#countOf(number) + change);
+    const counts = this.#counts;
+    if (counts === undefined) return;
+    for (const { page, place } of path) {
+      counts.set(page.number, counts.get(page.number)! + change);
+      if (page.childCounts !== undefined) page.childCounts[toChildIndex(place)]! += change;
+    }
   }
 
-  #countOf(number: number): number {
-    return this.#counts?.get(number) ?? 0;
+  /** Returns the number of keys below each child of an inner page. The keys must have been counted. */
+  #countChildren(page: KeyPage): readonly number[] {
+    page.childCounts ??= page.children.map((child) => this.#counts!.get(child)!);
+    return page.childCounts;
   }
 
-  /** Notes how many keys a page has, after its children. */
-  #count(number: number, entries: readonly PageEntry[]): void {
-    let count = 0;
-    for (const { child } of entries) count += child === 0 ? 1 : this.#countOf(child);
-    this.#counts?.set(number, count);
+  /** Saves a page that has got or lost entries of other pages. Its children have been counted. */
+  #saveCounted(page: KeyPage): void {
+    this.#pages.save(page);
+    this.#counts?.set(page.number, page.isLeaf ? page.count : sum(this.#countChildren(page), page.count));
   }
 
   /** Counts the keys below a page for the first time. */
-  #countAll(number: number): void {
-    const entries = readPage(this.#read(number));
-    for (const { child } of entries) if (child !== 0) this.#countAll(child);
-    this.#count(number, entries);
+  #countAll(number: number, counts: Map<number, number>): number {
+    const page = this.#pages.read(number);
+    let count = 0;
+    if (page.isLeaf) count = page.count;
+    else for (const child of page.children) count += this.#countAll(child, counts);
+    counts.set(number, count);
+    return count;
   }
 
   /** Number of keys. */
   get keyCount(): number {
     if (this.#counts === undefined) {
-      this.#counts = new Map();
-      this.#countAll(ROOT);
+      // A count that is interrupted must leave nothing behind.
+      const counts = new Map<number, number>();
+      this.#countAll(ROOT, counts);
+      this.#counts = counts;
     }
-    return this.#countOf(ROOT);
+    return this.#counts.get(ROOT)!;
   }
 
   /** Number of keys before this one, which need not be there. */
   rankOf(key: Buffer): number {
     let rank = 0;
     if (this.keyCount === 0) return rank;
-    for (const { page, place } of this.#pathTo(key)) {
-      if (place.child === 0) return rank + childrenBefore(page, place.at).length;
-      for (const child of childrenBefore(page)) {
-        if (child === place.child) break;
-        rank += this.#countOf(child);
-      }
+    for (let number = ROOT; ; ) {
+      const page = this.#pages.read(number);
+      const place = page.find(key);
+      if (place.child === 0) return rank + place.index;
+      rank += sum(this.#countChildren(page), toChildIndex(place));
+      number = place.child;
     }
-    return rank;
   }
 
   /** The key that has this number of others before it. */
   keyAt(rank: number): Buffer | undefined {
-    return rank < this.keyCount ? this.#keyAt(ROOT, rank) : undefined;
-  }
-
-  #keyAt(number: number, rank: number): Buffer | undefined {
-    const page = this.#read(number);
+    if (rank < 0 || rank >= this.keyCount) return undefined;
     let left = rank;
-    for (const child of childrenBefore(page)) {
-      if (child === 0) return new PageKeys(page).keyAt(left);
-      const count = this.#countOf(child);
-      if (left < count) return this.#keyAt(child, left);
-      left -= count;
+    let page = this.#pages.read(ROOT);
+    while (!page.isLeaf) {
+      const counts = this.#countChildren(page);
+      let index = 0;
+      while (left >= counts[index]!) left -= counts[index++]!;
+      page = this.#pages.read(page.children[index]!);
     }
-    return undefined;
+    return page.keyAt(left);
   }
 
   /** Removes all keys of a range. Pages that have no others go as a whole. */
   removeRange(range: KeyRange): void {
-    if (this.#cut(ROOT, { from: NOTHING, to: undefined }, range).length === 0) {
-      this.#write(ROOT, NOTHING);
-      this.#count(ROOT, []);
-    }
+    this.#cache.trim();
+    const root = this.#pages.read(ROOT);
+    this.#cut(root, range);
+    this.#saveCounted(root);
   }
 
-  /** Removes a range from a page and all below it. `present`: where its keys are. Returns the entries that are left, and writes them. */
-  #cut(number: number, present: KeyRange, range: KeyRange): readonly PageEntry[] {
-    const entries = readPage(this.#read(number));
-    const left: PageEntry[] = [];
-    for (const [at, entry] of entries.entries()) {
-      if (entry.child === 0) {
-        if (!isInRange(range, entry.key)) left.push(entry);
-        continue;
-      }
-      const below = { from: at === 0 ? present.from : entry.key, to: entries[at + 1]?.key ?? present.to };
-      if (!overlap(below, range) || this.#cut(entry.child, below, range).length > 0) left.push(entry);
-      else this.#remove(entry.child);
+  /** Removes a range from a page and all below it. The caller saves or removes the page. */
+  #cut(page: KeyPage, range: KeyRange): void {
+    const { from, to } = range;
+    const { isLeaf } = page;
+    const end = to === undefined ? page.count : page.find(to).index;
+    const first = isLeaf ? page.find(from).index : toChildIndex(page.find(from));
+    if (isLeaf) {
+      if (first < end) page.removeAll(first, end);
+      return;
     }
-    const [first] = left;
-    if (first === undefined) return left;
-    if (first.child !== 0) left[0] = { ...first, key: NOTHING };
-    this.#write(number, writePage(left));
-    this.#count(number, left);
-    return left;
+    for (let index = end - 1; index >= first; index--) {
+      const child = this.#pages.read(page.children[index]!);
+      this.#cut(child, range);
+      if (child.count > 0) this.#saveCounted(child);
+      else this.#removeChild(page, index);
+    }
+    page.childCounts = undefined;
   }
 
   /** Visits the keys of a range. `isReverse`: the last one first. */
-  walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): void {
-    this.#walk(ROOT, range, isReverse, visitor);
+  walk({ from, to }: KeyRange, isReverse: boolean, visitor: OrderVisitor): void {
+    if (isReverse) this.#walkBackward(ROOT, to, (key) => compareBytes(key, from) >= 0 && visitor(key));
+    else if (to === undefined) this.#walkForward(ROOT, from, visitor);
+    else this.#walkForward(ROOT, from, (key) => compareBytes(key, to) < 0 && visitor(key));
   }
 
-  #walk(number: number, range: KeyRange, isReverse: boolean, visitor: OrderVisitor): boolean {
-    const { from, to } = range;
-    const page = this.#read(number);
-    const firstChild = findPlace(page, from).child;
-    if (firstChild === 0) return walkLeaf(new PageKeys(page), range, isReverse, visitor);
-    const all = childrenBefore(page);
-    const end = to === undefined ? all.length : all.indexOf(findPlace(page, to).child) + 1;
-    const children = all.slice(all.indexOf(firstChild), end);
-    if (isReverse) children.reverse();
-    return children.every((child) => this.#walk(child, range, isReverse, visitor));
+  /** Returns false when the visitor has stopped the walk. */
+  #walkForward(number: number, from: Buffer, visitor: OrderVisitor): boolean {
+    const page = this.#pages.read(number);
+    if (page.isLeaf) return page.walkForward(from, visitor);
+    const { children } = page;
+    const first = toChildIndex(page.find(from));
+    for (let index = first; index < children.length; index++)
+      if (!this.#walkForward(children[index]!, index === first ? from : NOTHING, visitor)) return false;
+    return true;
+  }
+
+  /** Returns false when the visitor has stopped the walk. */
+  #walkBackward(number: number, to: Buffer | undefined, visitor: OrderVisitor): boolean {
+    const page = this.#pages.read(number);
+    if (page.isLeaf) return page.walkBackward(to, visitor);
+    const { children } = page;
+    const last = (to === undefined ? page.count : page.find(to).index) - 1;
+    for (let index = last; index >= 0; index--)
+      if (!this.#walkBackward(children[index]!, index === last ? to : undefined, visitor)) return false;
+    return true;
   }
 
   #pathTo(key: Buffer): Step[] {
     const path: Step[] = [];
     for (let number = ROOT; ; ) {
-      const page = this.#read(number);
-      const place = findPlace(page, key);
-      path.push({ number, page, place });
+      const page = this.#pages.read(number);
+      const place = page.find(key);
+      path.push({ page, place });
       // Leaves have no children.
       if (place.child === 0) return path;
       number = place.child;
@@ -245,148 +235,91 @@ export class KeyTree {
 
   /** Adds an entry to the last page of a path. */
   #insert(path: Step[], key: Buffer, child: number): void {
-    const { number, page, place } = path.pop()!;
-    const changed = withKey(page, key, child, place);
-    const entries = changed.length > MAX_PAGE_BYTES ? readPage(changed) : [];
-    if (entries.length < MIN_SPLIT_ENTRIES) {
-      this.#write(number, changed);
-      return;
-    }
+    const { page, place } = path.pop()!;
+    const isLast = place.index === page.count;
+    page.insert(place, key, child);
+    if (page.sizeBytes <= MAX_PAGE_BYTES || page.count < MIN_SPLIT_ENTRIES) this.#pages.save(page);
     // Keys that come in their order leave full pages behind.
-    const middle = place.at === page.length ? entries.length - 1 : entries.length >>> 1;
-    const before = entries.slice(0, middle);
-    const [first, ...others] = entries.slice(middle) as [PageEntry, ...PageEntry[]];
-    const isLeaf = child === 0;
-    const border = isLeaf ? first.key.subarray(0, sharedBytes(before.at(-1)!.key, first.key) + 1) : first.key;
-    const behind = this.#writeNew([isLeaf ? first : { key: NOTHING, child: first.child }, ...others]);
-    const parent = path.pop();
-    if (parent === undefined) {
-      const children = [
-        { key: NOTHING, child: this.#writeNew(before) },
-        { key: border, child: behind },
-      ];
-      this.#write(ROOT, writePage(children));
+    else this.#split(path, page, isLast ? page.count - 1 : page.count >>> 1);
+  }
+
+  /** Moves the entries from `middle` on to a new page. `path` leads to the parent. */
+  #split(path: Step[], page: KeyPage, middle: number): void {
+    const behind = this.#createPage();
+    let border = page.keyAt(middle);
+    page.moveTo(behind, middle);
+    if (page.isLeaf) border = border.subarray(0, countSharedBytes(page.keyAt(middle - 1), border) + 1);
+    else behind.replaceFirstKey(NOTHING);
+    this.#saveCounted(behind);
+    const parent = path.pop()?.page;
+    if (parent !== undefined) {
+      this.#saveCounted(page);
+      path.push({ page: parent, place: parent.find(border) });
+      this.#insert(path, border, behind.number);
       return;
     }
-    this.#write(number, writePage(before));
-    this.#count(number, before);
-    path.push({ ...parent, place: findPlace(parent.page, border) });
-    this.#insert(path, border, behind);
+    const before = this.#createPage();
+    page.moveTo(before, 0);
+    this.#saveCounted(before);
+    page.add(NOTHING, before.number);
+    page.add(border, behind.number);
+    this.#pages.save(page);
   }
 
-  /** Writes a page that has become smaller, or removes it. `path`: to its parent. */
-  #shrink(path: Step[], number: number, page: Buffer): void {
-    const parent = path.pop();
-    if (parent === undefined || page.length >= MIN_PAGE_BYTES) {
-      this.#write(number, page);
+  /** Saves a page that has become smaller, or removes it. `path` leads to its parent. */
+  #shrink(path: Step[], page: KeyPage): void {
+    const step = path.pop();
+    if (step === undefined || page.sizeBytes >= MIN_PAGE_BYTES) {
+      this.#pages.save(page);
       return;
     }
-    const children = readPage(parent.page);
-    const index = children.findIndex(({ child }) => child === number);
-    invariant(index >= 0, 'a page of a key tree is not among the children of its parent');
-    if (page.length === 0) {
-      this.#remove(number);
-      children.splice(index, 1);
-      if (children[0] !== undefined) children[0] = { ...children[0], key: NOTHING };
-    } else {
-      const next = children[index + 1];
-      const joined = next === undefined ? undefined : this.#joined(page, next);
-      this.#write(number, joined ?? page);
-      if (next === undefined || joined === undefined) return;
-      this.#counts?.set(number, this.#countOf(number) + this.#countOf(next.child));
-      this.#remove(next.child);
-      children.splice(index + 1, 1);
+    const parent = step.page;
+    const index = toChildIndex(step.place);
+    if (page.count === 0) this.#removeChild(parent, index);
+    else {
+      const next = index + 1 < parent.count ? this.#pages.read(parent.children[index + 1]!) : undefined;
+      if (next === undefined || page.sizeBytes + next.sizeBytes > MAX_PAGE_BYTES / 2) {
+        this.#pages.save(page);
+        return;
+      }
+      if (!next.isLeaf) next.replaceFirstKey(parent.keyAt(index + 1));
+      next.moveTo(page, 0);
+      this.#saveCounted(page);
+      this.#removeChild(parent, index + 1);
     }
-    this.#shrink(path, parent.number, writePage(children));
+    this.#shrink(path, parent);
   }
 
-  /** A page together with the next one; undefined: they have too much. */
-  #joined(page: Buffer, next: PageEntry): Buffer | undefined {
-    const nextPage = this.#read(next.child);
-    if (page.length + nextPage.length > MAX_PAGE_BYTES / 2) return undefined;
-    const [first, ...others] = readPage(nextPage) as [PageEntry, ...PageEntry[]];
-    const key = first.child === 0 ? first.key : next.key;
-    return writePage([...readPage(page), { key, child: first.child }, ...others]);
+  /** Removes an empty page. The caller saves or removes the parent. */
+  #removeChild(parent: KeyPage, index: number): void {
+    const number = parent.children[index]!;
+    this.#counts?.delete(number);
+    this.#pages.remove(number);
+    parent.removeAll(index, index + 1);
+    if (index === 0 && parent.count > 0) parent.replaceFirstKey(NOTHING);
   }
 
-  #find(number: number): Buffer | undefined {
-    const key = pageKey(number);
-    return this.#pages.get(hash32(key) * 4, key)?.value;
-  }
-
-  #read(number: number): Buffer {
-    const page = this.#find(number);
-    if (page === undefined) throw new LostPage(`page ${number} of a key tree is lost`);
-    return page;
-  }
-
-  #write(number: number, page: Buffer): void {
-    const key = pageKey(number);
-    this.#pages.put(hash32(key) * 4, key, page, 1, 0);
-  }
-
-  #writeNew(entries: readonly PageEntry[]): number {
-    const number = this.#nextNumber++;
-    this.#write(number, writePage(entries));
-    this.#count(number, entries);
+  #createPage(): KeyPage {
+    const page = new KeyPage(this.#nextNumber++);
     if (this.#isComplete) this.#writeHead();
-    return number;
+    return page;
   }
 
   #writeHead(): void {
     const writer = new ByteWriter(8);
     writer.varint(this.#nextNumber);
-    this.#write(HEAD, writer.take());
-  }
-
-  #remove(number: number): void {
-    this.#counts?.delete(number);
-    const key = pageKey(number);
-    this.#pages.remove(hash32(key) * 4, key);
+    this.#pages.writeRecord(HEAD, writer.view());
   }
 }
 
-/** Returns `first`, which is `keys[start]`, and the following keys that fit into the same gap of its leaf. `path` leads to that gap. */
-function takeRun(keys: readonly string[], start: number, first: Buffer, path: readonly Step[]): Buffer[] {
-  const leaf = path.at(-1)!;
-  let end: string | undefined;
-  for (let depth = path.length - 1; depth >= 0 && end === undefined; depth--)
-    end = findNextKey(path[depth]!.page, first, path[depth]!.place)?.toString('latin1');
-  const run = [first];
-  let sizeBytes = leaf.page.length + ENTRY_BYTES + first.length - leaf.place.sharedBefore;
-  for (let i = start + 1; i < keys.length; i++) {
-    const text = keys[i]!;
-    if (text === keys[i - 1] || (end !== undefined && text >= end)) break;
-    const key = Buffer.from(text, 'latin1');
-    sizeBytes += ENTRY_BYTES + key.length - sharedBytes(run.at(-1)!, key);
-    if (sizeBytes > MAX_PAGE_BYTES) break;
-    run.push(key);
-  }
-  return run;
+/** Returns the index of the entry of an inner page whose child may have the key. */
+function toChildIndex({ isFound, index }: Place): number {
+  return isFound ? index : index - 1;
 }
 
-/** False: the visitor has stopped the walk. */
-function walkLeaf(
-  keys: PageKeys,
-  { from, to }: KeyRange,
-  isReverse: boolean,
-  visitor: OrderVisitor,
-): boolean {
-  const first = keys.rankOf(from);
-  const end = to === undefined ? keys.count : keys.rankOf(to);
-  for (let passed = 0; passed < end - first; passed++)
-    if (!visitor(keys.keyAt(isReverse ? end - 1 - passed : first + passed))) return false;
-  return true;
-}
-
-function overlap(one: KeyRange, other: KeyRange): boolean {
-  const isBefore = one.to !== undefined && one.to.compare(other.from) <= 0;
-  const isAfter = other.to !== undefined && one.from.compare(other.to) >= 0;
-  return !isBefore && !isAfter;
-}
-
-function pageKey(number: number): Buffer {
-  const key = Buffer.allocUnsafe(6);
-  key.writeUIntBE(number, 0, 6);
-  return key;
+/** Returns the sum of the numbers before `end`. */
+function sum(numbers: readonly number[], end: number): number {
+  let total = 0;
+  for (let i = 0; i < end; i++) total += numbers[i]!;
+  return total;
 }

@@ -1,6 +1,7 @@
 /** One table of the LMDB store. A table that has never been committed has no database and is empty. */
 import type { Database } from 'lmdb';
 import { SPREAD } from '../../base/key-places.js';
+import { sliceBytes } from '../../base/short-bytes.js';
 import { diskKey, leadingBytesOf, tokenOfDiskKey } from '../record-codec.js';
 import { type HeadVisitor, StoredTable, type StoredVisitor } from '../stored-table.js';
 import { placesOfTable } from '../table-names.js';
@@ -42,12 +43,11 @@ export class LmdbTable extends StoredTable {
   }
 
   protected read(storedKey: Buffer): Buffer | undefined {
-    this.#guard?.beforeGet(this.#databaseName, storedKey);
-    try {
-      return this.database?.getBinary(storedKey);
-    } catch (error) {
-      throw lmdbError(error, `cannot read table ${this.name}`, 'DISK_FAILED');
-    }
+    const shared = this.look(storedKey);
+    if (shared === undefined) return undefined;
+    // LMDB's own `getBinary` allocates memory for each record, which costs as much as finding a small one. The shared buffer is
+    // longer than its `length` says, so it must not be copied as a whole.
+    return sliceBytes(shared.subarray(0, shared.length));
   }
 
   /** LMDB can return large values without a copy. Copying a hundred megabytes blocks the event loop for as long as writing them does. */

@@ -11,6 +11,7 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import type { KeyPlaces } from '../../base/key-places.js';
+import { compareBytes } from '../../base/short-bytes.js';
 import type { Disk, DiskFile } from '../../env/env.js';
 import { isStoredKeyWhole } from '../record-codec.js';
 import { dataFilePath, type Head, readHead } from './data-file.js';
@@ -84,8 +85,8 @@ export class PageSearch {
     const leaf = this.#lookedAt;
     if (leaf === undefined || leaf.database !== database || (isRemoval && !leaf.isForRemoval)) return false;
     return (
-      (leaf.from === undefined || storedKey.compare(leaf.from) >= 0) &&
-      (leaf.to === undefined || storedKey.compare(leaf.to) < 0)
+      (leaf.from === undefined || compareBytes(storedKey, leaf.from) >= 0) &&
+      (leaf.to === undefined || compareBytes(storedKey, leaf.to) < 0)
     );
   }
 

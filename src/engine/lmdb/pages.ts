@@ -115,7 +115,7 @@ export class TreePage {
       const node = this.#node(middle);
       const keyAt = node + NODE_BYTES;
       const keyEnd = keyAt + bytes.readUInt16LE(node + KEY_LENGTH_AT);
-      if (bytes.compare(key, 0, key.length, keyAt, keyEnd) <= 0) low = middle;
+      if (compareRanges(bytes, keyAt, keyEnd, key, 0, key.length) <= 0) low = middle;
       else high = middle;
     }
     return low;
@@ -202,7 +202,7 @@ function isWhole(
     if (dataAt > pageBytes) return false;
     // The first key of a branch counts as the lowest, whatever it is.
     const isCompared = isOrdered && lastKeyAt > 0 && (isLeaf || at > HEADER_BYTES + 2);
-    if (isCompared && page.compare(page, keyAt, dataAt, lastKeyAt, lastKeyEnd) >= 0) return false;
+    if (isCompared && compareRanges(page, lastKeyAt, lastKeyEnd, page, keyAt, dataAt) >= 0) return false;
     lastKeyAt = keyAt;
     lastKeyEnd = dataAt;
     if (!isLeaf) {
@@ -225,6 +225,20 @@ function isWhole(
     if (first < 2 || first + count > pages || HEADER_BYTES + dataBytes > count * pageBytes) return false;
   }
   return HEADER_BYTES + upper + nodesBytes === pageBytes;
+}
+
+/** Compares two keys in place. They begin with hashes, so a loop ends after a few bytes, sooner than a native call begins. */
+function compareRanges(
+  one: Buffer,
+  at: number,
+  end: number,
+  other: Buffer,
+  otherAt: number,
+  otherEnd: number,
+): number {
+  for (; at < end && otherAt < otherEnd; at++, otherAt++)
+    if (one[at] !== other[otherAt]) return one[at]! - other[otherAt]!;
+  return end - at - (otherEnd - otherAt);
 }
 
 function evenly(bytes: number): number {

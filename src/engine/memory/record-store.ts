@@ -23,6 +23,7 @@
  */
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { sliceBytes } from '../../base/short-bytes.js';
 import {
   CELL_REFERENCES,
   cellBytesFor,
@@ -355,9 +356,5 @@ function fillsItsBuffer(value: Uint8Array): boolean {
 }
 
 function copyOut(bytes: Buffer, start: number, length: number): Buffer {
-  if (length === 0) return EMPTY;
-  const copy = Buffer.allocUnsafe(length);
-  if (length <= COPY_LOOP_BYTES) for (let i = 0; i < length; i++) copy[i] = bytes[start + i]!;
-  else copy.set(bytes.subarray(start, start + length));
-  return copy;
+  return length === 0 ? EMPTY : sliceBytes(bytes, start, start + length);
 }
