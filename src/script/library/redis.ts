@@ -1,5 +1,6 @@
 /** The `redis` library: commands, and what scripts return to clients. */
 import { createHash } from 'node:crypto';
+import { encodeLatin1 } from '../../base/short-bytes.js';
 import type { Machine } from '../machine.js';
 import { numberText } from '../number-text.js';
 import { LuaTable } from '../table.js';
@@ -40,7 +41,7 @@ export function addRedis(machine: Machine, present: Present): void {
       const text = typeof value === 'number' ? numberText(value, DIGITS_OF_ARGUMENTS) : value;
       if (typeof text !== 'string') return 'ERR Lua redis lib command arguments must be strings or integers';
       machine.spendBytes(text.length + 64);
-      words.push(Buffer.from(text, 'latin1'));
+      words.push(encodeLatin1(text));
     }
     return words;
   };

@@ -12,8 +12,9 @@
  */
 
 import { SPREAD } from '../../base/key-places.js';
-import { type KeyRange, rangeOf } from '../../base/key-range.js';
+import { endOfPrefix, type KeyRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
+import { concatBytes, countSharedBytes } from '../../base/short-bytes.js';
 import type { EngineRecord, OrderVisitor } from '../../engine/types.js';
 import type { KeySpace } from '../command.js';
 import type { JoinedStrings } from '../pieces/joined-strings.js';
@@ -201,17 +202,20 @@ export class Section {
   readonly #elements: Elements;
   readonly #slot: number;
   readonly #prefix: Buffer;
-  readonly #range: KeyRange;
 
   constructor(elements: Elements, slot: number, prefix: Buffer) {
     this.#elements = elements;
     this.#slot = slot;
     this.#prefix = prefix;
-    this.#range = rangeOf({ prefix });
+  }
+
+  /** The first key behind the section. Every prefix has one, because it begins with a slot. */
+  get #end(): Buffer {
+    return endOfPrefix(this.#prefix)!;
   }
 
   #keyOf(name: Buffer): Buffer {
-    return Buffer.concat([this.#prefix, name]);
+    return name.length === 0 ? this.#prefix : concatBytes(this.#prefix, name);
   }
 
   /** The records whose names begin with this, named without it. */
@@ -241,7 +245,7 @@ export class Section {
 
   /** Removes the records from `from` to before `to`, or all, in a time that does not grow with their number. These names must not be used again. */
   discard(from: Buffer = NOTHING, to?: Buffer): void {
-    const [start, end] = [this.#keyOf(from), to === undefined ? this.#range.to! : this.#keyOf(to)];
+    const [start, end] = [this.#keyOf(from), to === undefined ? this.#end : this.#keyOf(to)];
     this.#elements.discardRange(
       this.#slot,
       start,
@@ -252,19 +256,18 @@ export class Section {
 
   /** Number of records. */
   get size(): number {
-    const { from, to } = this.#range;
-    return to === undefined ? 0 : this.#elements.rankOf(to) - this.#elements.rankOf(from);
+    return this.#elements.rankOf(this.#end) - this.#elements.rankOf(this.#prefix);
   }
 
   /** Number of names before this one, which need not be there. */
   rankOf(name: Buffer): number {
-    return this.#elements.rankOf(this.#keyOf(name)) - this.#elements.rankOf(this.#range.from);
+    return this.#elements.rankOf(this.#keyOf(name)) - this.#elements.rankOf(this.#prefix);
   }
 
-  /** The name that has this number of others before it; undefined: there are fewer names. */
-  nameAt(rank: number): Buffer | undefined {
-    const key = this.#elements.keyAt(this.#slot, this.#elements.rankOf(this.#range.from) + rank);
-    return key?.subarray(0, this.#prefix.length).equals(this.#prefix) === true
+  /** Returns the name that has this number of others between `from` and itself, or undefined when there are fewer names. */
+  nameAt(rank: number, from: Buffer = NOTHING): Buffer | undefined {
+    const key = this.#elements.keyAt(this.#slot, this.#elements.rankOf(this.#keyOf(from)) + rank);
+    return key !== undefined && countSharedBytes(key, this.#prefix) === this.#prefix.length
       ? this.#nameIn(key)
       : undefined;
   }
@@ -281,7 +284,7 @@ export class Section {
     visitor: (name: Buffer) => boolean,
     { from = NOTHING, to, isReverse = false }: WalkOptions = {},
   ): void {
-    const end = to === undefined ? this.#range.to : this.#keyOf(to);
+    const end = to === undefined ? this.#end : this.#keyOf(to);
     this.#elements.walkKeys(this.#slot, this.#keyOf(from), end, isReverse, (key) =>
       visitor(this.#nameIn(key)),
     );

@@ -16,8 +16,8 @@
  * pieces of a string (`pieces/pieced-string.ts`) have an id whose highest bit is set, which no version reaches. A restored
  * collection has a random id with the next bit set.
  */
-import { slotPrefix } from '../../base/key-places.js';
 import { type KeyRange, rangeOf } from '../../base/key-range.js';
+import { copyBytes } from '../../base/short-bytes.js';
 
 /** 10 bytes. */
 export type CollectionId = Buffer;
@@ -27,7 +27,7 @@ const ID_AT = 2;
 export const SECTION_AT = ID_AT + ID_BYTES;
 export const NAME_AT = SECTION_AT + 1;
 
-const FOR_ALL = Buffer.from([0]);
+const FOR_ALL = 0;
 const LEFT_OVER: CollectionId = Buffer.alloc(ID_BYTES);
 
 /** The 24 bits of a number, divided among the slots. */
@@ -38,7 +38,7 @@ const NUMBERS_PER_SLOT = 1024;
  * put their collections into one slot. So each slot begins to count at a number of its own.
  */
 export function newCollectionId(version: number, slot: number, number: number): CollectionId {
-  const id = Buffer.alloc(ID_BYTES);
+  const id = Buffer.allocUnsafe(ID_BYTES);
   id.writeUIntBE(Math.floor(version / 2 ** 32), 0, 3);
   id.writeUInt32BE(version % 2 ** 32, 3);
   id.writeUIntBE((slot * NUMBERS_PER_SLOT + number) % 2 ** 24, 7, 3);
@@ -64,23 +64,33 @@ export function concernsPieces(elementKey: Buffer): boolean {
   return (elementKey[isLeftOverKey(elementKey) ? NAME_AT : ID_AT] ?? 0) >= OF_PIECES;
 }
 
-/** The beginning of all keys of a collection. */
-export function collectionPrefix(slot: number, id: CollectionId): Buffer {
-  return Buffer.concat([slotPrefix(slot), id]);
+/** Returns `length` bytes that begin with a slot and an id. The caller fills the rest. */
+function beginKey(slot: number, id: CollectionId, length: number): Buffer {
+  const key = Buffer.allocUnsafe(length);
+  key.writeUInt16BE(slot);
+  copyBytes(id, 0, ID_BYTES, key, ID_AT);
+  return key;
 }
 
-/** The beginning of all keys of a section; `section`: 1 to 254. */
+/** The beginning of all keys of a collection. */
+export function collectionPrefix(slot: number, id: CollectionId): Buffer {
+  return beginKey(slot, id, SECTION_AT);
+}
+
+/** The beginning of all keys of a section; `section`: 0 to 254. */
 export function sectionPrefix(slot: number, id: CollectionId, section: number): Buffer {
-  return Buffer.concat([slotPrefix(slot), id, Buffer.from([section])]);
+  const prefix = beginKey(slot, id, NAME_AT);
+  prefix[SECTION_AT] = section;
+  return prefix;
 }
 
 export function ownerKey(slot: number, id: CollectionId): Buffer {
-  return Buffer.concat([slotPrefix(slot), id, FOR_ALL]);
+  return sectionPrefix(slot, id, FOR_ALL);
 }
 
 /** The note about removed elements; `from`: the prefix of a collection, or the first key of a range. */
 export function leftOverKey(from: Buffer): Buffer {
-  return Buffer.concat([from.subarray(0, ID_AT), LEFT_OVER, FOR_ALL, from.subarray(ID_AT)]);
+  return Buffer.concat([from.subarray(0, ID_AT), LEFT_OVER, Buffer.of(FOR_ALL), from.subarray(ID_AT)]);
 }
 
 export function collectionOf(elementKey: Buffer): CollectionId {
@@ -88,7 +98,8 @@ export function collectionOf(elementKey: Buffer): CollectionId {
 }
 
 export function isLeftOverKey(elementKey: Buffer): boolean {
-  return elementKey.length >= SECTION_AT && LEFT_OVER.compare(elementKey, ID_AT, SECTION_AT) === 0;
+  for (let at = ID_AT; at < SECTION_AT; at++) if (elementKey[at] !== 0) return false;
+  return true;
 }
 
 /** The value of a note about the range that ends before this key. */

@@ -58,7 +58,7 @@ export class Hash {
   /** Returns whether the field is new. `expiresAtMs`: 0 = never. */
   set(field: Buffer, value: Buffer, expiresAtMs = 0): boolean {
     const name = memberName(field);
-    const isNew = !this.has(field);
+    const isNew = this.#mayExpire ? this.get(field) === undefined : !this.fields.has(name);
     // An expired field still counts.
     if (isNew && !(this.#mayExpire && this.fields.has(name))) this.#collection.count++;
     if (expiresAtMs !== 0) {

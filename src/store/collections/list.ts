@@ -27,7 +27,7 @@ export interface PlacedElement {
 
 function nameOf(position: number): Buffer {
   invariant(position > 0 && position < 2 * MIDDLE, 'a list has no positions left');
-  const name = Buffer.alloc(POSITION_BYTES);
+  const name = Buffer.allocUnsafe(POSITION_BYTES);
   name.writeUInt32BE(Math.floor(position / 2 ** 32));
   name.writeUInt32BE(position % 2 ** 32, 4);
   return name;

@@ -5,6 +5,7 @@
  *   name = hash u32 | member
  */
 import { LIMITS } from '../../base/limits.js';
+import { copyBytes } from '../../base/short-bytes.js';
 import { hash32 } from '../../base/slots.js';
 import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import { GlobPattern } from '../glob.js';
@@ -19,7 +20,7 @@ const DEFAULT_COUNT = 10;
 export function memberName(member: Buffer): Buffer {
   const name = Buffer.allocUnsafe(HASH_BYTES + member.length);
   name.writeUInt32BE(hash32(member));
-  member.copy(name, HASH_BYTES);
+  copyBytes(member, 0, member.length, name, HASH_BYTES);
   return name;
 }
 

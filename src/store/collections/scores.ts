@@ -39,7 +39,7 @@ export function scoreText(score: number): string {
 
 /** Eight bytes whose order is that of the scores. */
 export function sortedBytes(score: number): Buffer {
-  const bytes = Buffer.alloc(SCORE_BYTES);
+  const bytes = Buffer.allocUnsafe(SCORE_BYTES);
   // Zero has two signs and one place.
   bytes.writeDoubleBE(score === 0 ? 0 : score);
   if (bytes[0]! < SIGN) bytes[0]! |= SIGN;

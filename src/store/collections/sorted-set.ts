@@ -6,6 +6,7 @@
  *
  * Every range, whether of ranks, scores or members, becomes a span of ranks first.
  */
+import { concatBytes } from '../../base/short-bytes.js';
 import type { KeySpace } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import {
@@ -59,7 +60,7 @@ export function parseMemberRange(min: Buffer, max: Buffer): MemberRange | ErrorR
 
 /** Returns the name of a member in the section with the order. */
 export function toOrderName(member: Buffer, score: number): Buffer {
-  return Buffer.concat([sortedBytes(score), member]);
+  return concatBytes(sortedBytes(score), member);
 }
 
 export class SortedSet {
@@ -112,7 +113,7 @@ export class SortedSet {
   replace(member: Buffer, present: number | undefined, score: number): void {
     if (present === undefined) this.#collection.count++;
     else this.#order.remove(toOrderName(member, present));
-    const value = Buffer.alloc(SCORE_BYTES);
+    const value = Buffer.allocUnsafe(SCORE_BYTES);
     value.writeDoubleBE(score);
     this.scores.put(memberName(member), value);
     this.#order.put(toOrderName(member, score));

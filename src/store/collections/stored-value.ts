@@ -8,8 +8,9 @@
  *
  * Invariant: nothing else tells heads from strings. Buckets without collections (eventual ones) store strings as they are.
  */
-import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError, varintBytes, writeVarint } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
+import { copyBytes, countSharedBytes } from '../../base/short-bytes.js';
 import { type CollectionId, ID_BYTES } from './element-keys.js';
 import { WRONG_TYPE } from './refusal.js';
 
@@ -19,6 +20,7 @@ const STRING = 0;
 const ESCAPE = Buffer.concat([MARK, Buffer.from([STRING])]);
 const PIECES = 128;
 const COUNT_AT = MARK.length + 1 + ID_BYTES;
+const NO_DETAILS = Buffer.alloc(0);
 
 /** As `TYPE` names them. Their positions are stored. */
 const TYPES = ['string', 'hash', 'list', 'set', 'zset', 'stream'] as const;
@@ -49,7 +51,7 @@ const STAND_INS = new WeakSet<Buffer>();
 
 /** False: the value is a string, and stored as it is. */
 export function isMarked(stored: Buffer): boolean {
-  return stored[0] === MARK[0] && stored.length > MARK.length && MARK.compare(stored, 0, MARK.length) === 0;
+  return stored.length > MARK.length && countSharedBytes(stored, MARK) === MARK.length;
 }
 
 export function typeOfStored(stored: Buffer): ValueType {
@@ -64,8 +66,14 @@ export function headIn(stored: Buffer): CollectionHead | undefined {
   if (type === 'string') return undefined;
   const reader = new ByteReader(stored, MARK.length + 1);
   const id = reader.raw(ID_BYTES);
-  if (hasNegativeCount(stored)) return { type, id, count: 0, details: Buffer.alloc(0) };
-  return { type, id, count: reader.varint(), details: reader.raw(reader.remainingBytes) };
+  if (hasNegativeCount(stored)) return { type, id, count: 0, details: NO_DETAILS };
+  const count = reader.varint();
+  return {
+    type,
+    id,
+    count,
+    details: reader.remainingBytes === 0 ? NO_DETAILS : reader.raw(reader.remainingBytes),
+  };
 }
 
 /** Earlier versions stored a count that fell below zero as one byte, which is an incomplete varint. */
@@ -74,13 +82,12 @@ export function hasNegativeCount(stored: Buffer): boolean {
 }
 
 export function storedHead({ type, id, count, details }: CollectionHead): Buffer {
-  const writer = new ByteWriter(40 + details.length);
-  writer.raw(MARK);
-  writer.u8(TYPES.indexOf(type));
-  writer.raw(id);
-  writer.varint(count);
-  writer.raw(details);
-  return writer.take();
+  const stored = Buffer.allocUnsafe(COUNT_AT + varintBytes(count) + details.length);
+  copyBytes(MARK, 0, MARK.length, stored, 0);
+  stored[MARK.length] = TYPES.indexOf(type);
+  copyBytes(id, 0, ID_BYTES, stored, MARK.length + 1);
+  copyBytes(details, 0, details.length, stored, writeVarint(stored, COUNT_AT, count));
+  return stored;
 }
 
 /** Undefined: the value is not a string in pieces. */

@@ -1,4 +1,5 @@
 /** The ids of stream entries: milliseconds and a sequence number, each of 64 bits without a sign, held as one integer of 128 bits. */
+import { concatBytes, copyBytes, sliceBytes } from '../../base/short-bytes.js';
 import { ErrorReply } from '../reply.js';
 
 export type StreamId = bigint;
@@ -19,6 +20,10 @@ const MAX_TEXT_BYTES = 127;
 /** Redis reads each half with `strtoull`, which accepts leading spaces and a plus sign. */
 const ID_TEXT = /^[\t-\r ]*\+?(\d+)(?:-[\t-\r ]*\+?(\d+))?$/;
 const EXCLUSIVE = 0x28;
+const ZERO_BYTE = Buffer.alloc(1);
+/** Ids are converted here: a `DataView` does in one step what the methods of `Buffer` do with several temporary bigints. */
+const HALVES_BYTES = new Uint8Array(STREAM_ID_BYTES);
+const HALVES = new DataView(HALVES_BYTES.buffer);
 
 export function streamId(ms: bigint, sequence: bigint): StreamId {
   return (ms << 64n) | sequence;
@@ -39,19 +44,20 @@ export function idText(id: StreamId): Buffer {
 
 /** Bytes whose order is that of the ids. */
 export function idBytes(id: StreamId): Buffer {
-  const bytes = Buffer.allocUnsafe(STREAM_ID_BYTES);
-  bytes.writeBigUInt64BE(msOf(id));
-  bytes.writeBigUInt64BE(sequenceOf(id), 8);
-  return bytes;
+  HALVES.setBigUint64(0, msOf(id));
+  // The view keeps the lowest 64 bits.
+  HALVES.setBigUint64(8, id);
+  return sliceBytes(HALVES_BYTES);
 }
 
 /** Bytes that sort behind those of this id, and before those of the next one. */
 export function bytesBehind(id: StreamId): Buffer {
-  return Buffer.concat([idBytes(id)], STREAM_ID_BYTES + 1);
+  return concatBytes(idBytes(id), ZERO_BYTE);
 }
 
 export function idIn(bytes: Buffer): StreamId {
-  return streamId(bytes.readBigUInt64BE(), bytes.readBigUInt64BE(8));
+  copyBytes(bytes, 0, STREAM_ID_BYTES, HALVES_BYTES, 0);
+  return streamId(HALVES.getBigUint64(0), HALVES.getBigUint64(8));
 }
 
 /** `ms-sequence`, or `ms` alone. Undefined: the word is not an id. */

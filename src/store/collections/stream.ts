@@ -166,7 +166,7 @@ export class Stream {
 
   /** Returns undefined if the stream has lost entries, so that it has fewer than its count says. */
   #idAt(rank: number): StreamId | undefined {
-    const name = this.#entries.nameAt(this.#trimmedCount + rank);
+    const name = this.#entries.nameAt(rank, bytesBehind(this.#trimmedId));
     return name && idIn(name);
   }
 

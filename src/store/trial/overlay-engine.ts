@@ -4,6 +4,7 @@
  * Invariant: the stored engine is only read, and does not change while the overlay is in use.
  */
 import { invariant } from '../../base/errors.js';
+import { encodeLatin1, sliceBytes } from '../../base/short-bytes.js';
 import { slotOfToken } from '../../base/slots.js';
 import type { Damage } from '../../engine/damage.js';
 import type { Engine, EngineKind, EngineRecord, OrderedKeys, VersionVisitor } from '../../engine/types.js';
@@ -18,6 +19,9 @@ const MAX_COPIED_BYTES = 1024 * 1024;
 const EFFECT_BYTES = 8;
 /** A key hash has at most this many hex digits. */
 const HASH_DIGITS = 13;
+/** The records that a trial keeps after reading them take about this much memory, besides the last one. */
+const MAX_RECENT_BYTES = 256 * 1024;
+const RECENT_RECORD_BYTES = 256;
 const LOST_RECORD: EngineRecord = { value: Buffer.alloc(0), version: 0, expiresAtMs: 0 };
 
 /** A key that the trial has written or removed. */
@@ -44,7 +48,7 @@ export interface OverlayHost {
 }
 
 function copyValue(value: Buffer): Buffer {
-  return value.length > MAX_COPIED_BYTES ? value : Buffer.from(value);
+  return value.length > MAX_COPIED_BYTES ? value : sliceBytes(value);
 }
 
 function toSortKey(token: number, name: string): string {
@@ -71,8 +75,11 @@ export class OverlayEngine implements Engine {
   #pending = new Map<WrittenKey, PendingEffect>();
   /** The stored keys that were read, in engines that track their use. */
   readonly #used = new Map<string, number>();
-  /** Commands read a key just before they write it, so the last lookup saves the next one. */
-  #lastRead: { readonly name: string; readonly record: EngineRecord | undefined } | undefined;
+  /** Stored records that were read lately, and keys without one. Scripts read the same keys again and again, and then write them. */
+  readonly #recent = new Map<string, EngineRecord | undefined>();
+  #recentBytes = 0;
+  /** The last key for which the stored engine had no version. Unlike a read, that does not check for hidden damage. */
+  #lastAbsent: string | undefined;
 
   constructor(stored: Engine, host: OverlayHost) {
     this.#stored = stored;
@@ -96,14 +103,19 @@ export class OverlayEngine implements Engine {
     const written = this.#written.get(name);
     const record = written === undefined ? this.#readStored(token, key, name) : written.record;
     this.#host.meter(record?.value.length ?? 0);
-    return written?.record === undefined
-      ? record
-      : { ...written.record, value: copyValue(written.record.value) };
+    return record;
   }
 
   #readStored(token: number, key: Buffer, name: string): EngineRecord | undefined {
+    const recent = this.#recent.get(name);
+    if (recent !== undefined || this.#recent.has(name)) return recent;
     const record = this.#stored.get(token, key);
-    this.#lastRead = { name, record };
+    if (this.#recentBytes > MAX_RECENT_BYTES) {
+      this.#recent.clear();
+      this.#recentBytes = 0;
+    }
+    this.#recent.set(name, record);
+    this.#recentBytes += RECENT_RECORD_BYTES + name.length + (record?.value.length ?? 0);
     if (record !== undefined && this.#stored.access?.tracking === true) this.#used.set(name, token);
     return record;
   }
@@ -114,7 +126,7 @@ export class OverlayEngine implements Engine {
     const written = this.#written.get(name);
     if (written !== undefined) return written.record?.version ?? 0;
     const version = this.#stored.versionOf(token, key);
-    if (version === 0 && this.damage.size === 0) this.#lastRead = { name, record: undefined };
+    if (version === 0 && this.damage.size === 0) this.#lastAbsent = name;
     return version;
   }
 
@@ -130,7 +142,8 @@ export class OverlayEngine implements Engine {
   #write(token: number, key: Buffer, record: EngineRecord | undefined): boolean {
     this.#host.meter(record?.value.length ?? 0);
     const written = this.#beginWrite(token, key);
-    const [wasPresent, isPresent] = [written.record !== undefined, record !== undefined];
+    const wasPresent = written.record !== undefined;
+    const isPresent = record !== undefined;
     const valueBytes = written.record?.value.length;
     const isFirstWrite = !this.#pending.has(written);
     if (isFirstWrite) this.#pending.set(written, { bytesBefore: valueBytes, change: undefined });
@@ -150,15 +163,17 @@ export class OverlayEngine implements Engine {
     const name = key.toString('latin1');
     let written = this.#written.get(name);
     if (written !== undefined) return written;
-    const record = this.#lastRead?.name === name ? this.#lastRead.record : this.#readReplaced(token, key);
+    const record = this.#readReplaced(token, key, name);
     written = { token, name, isStored: record !== undefined, record };
     this.#written.set(name, written);
     this.#scanOrder?.add(toSortKey(token, name));
     return written;
   }
 
-  /** A record that is lost on all replicas can be overwritten or removed without being read. */
-  #readReplaced(token: number, key: Buffer): EngineRecord | undefined {
+  #readReplaced(token: number, key: Buffer, name: string): EngineRecord | undefined {
+    if (name === this.#lastAbsent) return undefined;
+    if (this.#recent.has(name)) return this.#recent.get(name);
+    // A record that is lost on all replicas can be overwritten or removed without being read.
     const isLost = this.damage.size > 0 && this.damage.find(token, key)?.isLost === true;
     return isLost ? LOST_RECORD : this.#stored.get(token, key);
   }
@@ -172,7 +187,7 @@ export class OverlayEngine implements Engine {
         this.#host.meter(0);
         const { token, name, record } = this.#written.get(next.slice(HASH_DIGITS))!;
         if (record === undefined) continue;
-        if (!visitor(token, Buffer.from(name, 'latin1'), record.version, record.expiresAtMs, 0)) return false;
+        if (!visitor(token, encodeLatin1(name), record.version, record.expiresAtMs, 0)) return false;
       }
       return true;
     };
@@ -216,7 +231,7 @@ export class OverlayEngine implements Engine {
     const effects: Effect[] = [];
     for (const [{ name, record }, { bytesBefore, change }] of this.#pending)
       if (record !== undefined || bytesBefore !== undefined || change !== undefined)
-        effects.push({ key: Buffer.from(name, 'latin1'), record, change });
+        effects.push({ key: encodeLatin1(name), record, change });
     this.discardEffects();
     return effects;
   }
@@ -239,7 +254,7 @@ export class OverlayEngine implements Engine {
 
   /** Counts the reads of the trial as uses of their keys. It is the only call that changes the stored engine. */
   touchUsedKeys(): void {
-    for (const [name, token] of this.#used) this.#stored.access?.touch(token, Buffer.from(name, 'latin1'));
+    for (const [name, token] of this.#used) this.#stored.access?.touch(token, encodeLatin1(name));
   }
 
   readonly prefetch = unsupported;

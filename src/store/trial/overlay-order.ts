@@ -5,6 +5,7 @@
  * Invariants: the stored order does not change during the trial; it has every removed key and no added one.
  */
 import type { KeyRange } from '../../base/key-range.js';
+import { encodeLatin1 } from '../../base/short-bytes.js';
 import type { KeyRanks, OrderVisitor } from '../../engine/types.js';
 import { bisect, SortedKeys } from './sorted-keys.js';
 
@@ -13,7 +14,6 @@ const MAX_SKIPPED = 16;
 const ZERO_BYTE = Buffer.alloc(1);
 
 const toName = (key: Buffer): string => key.toString('latin1');
-const toKey = (name: string): Buffer => Buffer.from(name, 'latin1');
 
 export class OverlayOrder implements KeyRanks {
   readonly #stored: KeyRanks;
@@ -21,6 +21,8 @@ export class OverlayOrder implements KeyRanks {
   readonly #added = new SortedKeys();
   readonly #removed = new SortedKeys();
   readonly #storedRanks = new Map<string, number>();
+  /** By how much the result of the last `rankOf` differs from the stored rank. */
+  #lastShift = 0;
 
   /** `meter` is called for each key that is visited, and may end the trial. */
   constructor(stored: KeyRanks, meter: (bytes: number) => void) {
@@ -37,15 +39,20 @@ export class OverlayOrder implements KeyRanks {
 
   rankOf(key: Buffer): number {
     this.#meter(key.length);
-    const name = toName(key);
-    return this.#stored.rankOf(key) + this.#added.countBefore(name) - this.#removed.countBefore(name);
+    this.#lastShift = this.#countShift(toName(key));
+    return this.#stored.rankOf(key) + this.#lastShift;
+  }
+
+  /** Returns by how much the trial has changed the rank of a key. */
+  #countShift(name: string): number {
+    return this.#added.countBefore(name) - this.#removed.countBefore(name);
   }
 
   /** Returns the stored rank of an added or removed key. Searches ask for the same few again and again. */
   #findStoredRank(name: string): number {
     let rank = this.#storedRanks.get(name);
     if (rank === undefined) {
-      rank = this.#stored.rankOf(toKey(name));
+      rank = this.#stored.rankOf(encodeLatin1(name));
       this.#storedRanks.set(name, rank);
     }
     return rank;
@@ -53,13 +60,24 @@ export class OverlayOrder implements KeyRanks {
 
   keyAt(rank: number): Buffer | undefined {
     this.#meter(0);
+    // Callers count from a key whose rank they have just asked for, and mostly the trial has changed nothing in between.
+    const guess = this.#stored.keyAt(rank - this.#lastShift);
+    if (guess !== undefined) {
+      const name = toName(guess);
+      if (this.#countShift(name) === this.#lastShift && !this.#removed.has(name)) return guess;
+    }
+    return this.#searchRank(rank);
+  }
+
+  #searchRank(rank: number): Buffer | undefined {
     const added = this.#added;
     const findRank = (i: number): number => {
       const name = added.at(i)!;
       return this.#findStoredRank(name) + i - this.#removed.countBefore(name);
     };
     const addedBefore = bisect(added.size, (i) => findRank(i) < rank);
-    if (addedBefore < added.size && findRank(addedBefore) === rank) return toKey(added.at(addedBefore)!);
+    if (addedBefore < added.size && findRank(addedBefore) === rank)
+      return encodeLatin1(added.at(addedBefore)!);
     return this.#findKept(rank - addedBefore);
   }
 
@@ -72,9 +90,10 @@ export class OverlayOrder implements KeyRanks {
   }
 
   walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): void {
-    const [from, to] = [toName(range.from), range.to && toName(range.to)];
     const added = this.#added;
-    const [first, end] = [added.countBefore(from), to === undefined ? added.size : added.countBefore(to)];
+    const first = added.size === 0 ? 0 : added.countBefore(toName(range.from));
+    const end =
+      first === added.size || range.to === undefined ? added.size : added.countBefore(toName(range.to));
     let rank = isReverse ? end - 1 : first;
     /** Visits the added keys that come before a stored one, or all that are left. Returns whether the walk goes on. */
     const visitAdded = (storedName?: string): boolean => {
@@ -82,7 +101,7 @@ export class OverlayOrder implements KeyRanks {
         const name = added.at(rank)!;
         if (storedName !== undefined && name < storedName === isReverse) break;
         this.#meter(name.length);
-        if (!visitor(toKey(name))) return false;
+        if (!visitor(encodeLatin1(name))) return false;
       }
       return true;
     };
@@ -105,8 +124,7 @@ export class OverlayOrder implements KeyRanks {
     for (let rest: KeyRange | undefined = range; rest !== undefined; ) {
       const skipped: Buffer[] = [];
       this.#stored.walk(rest, isReverse, (key) => {
-        const name = toName(key);
-        if (removed.at(removed.countBefore(name)) === name) return skipped.push(key) < MAX_SKIPPED;
+        if (removed.has(toName(key))) return skipped.push(key) < MAX_SKIPPED;
         skipped.length = 0;
         return visitor(key);
       });

@@ -7,10 +7,23 @@ const MAX_CHUNK_LENGTH = 512;
 
 /** Returns the first of `count` positions for which `isBefore` is false. It must be false for all later ones too. */
 export function bisect(count: number, isBefore: (position: number) => boolean): number {
-  let [low, high] = [0, count];
+  let low = 0;
+  let high = count;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Returns the number of sorted keys that come before this one. */
+function countSmaller(keys: readonly string[], key: string): number {
+  let low = 0;
+  let high = keys.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (keys[middle]! < key) low = middle + 1;
     else high = middle;
   }
   return low;
@@ -23,6 +36,8 @@ export class SortedKeys {
   /** The rank of each chunk's first key. A change cuts this list off, and `#rankChunks` completes it again. */
   readonly #firstRanks: number[] = [];
   readonly #unsorted = new Set<string>();
+  /** The chunk that the last search has found. The next key is often in the same one. */
+  #lastChunk = 0;
 
   /** Adds a key that the set does not have. */
   add(key: string): void {
@@ -43,11 +58,8 @@ export class SortedKeys {
       this.#chunks.push([key]);
       return;
     }
-    chunk.splice(
-      bisect(chunk.length, (i) => chunk[i]! < key),
-      0,
-      key,
-    );
+    if (chunk[chunk.length - 1]! < key) chunk.push(key);
+    else chunk.splice(countSmaller(chunk, key), 0, key);
     if (chunk.length > MAX_CHUNK_LENGTH) this.#chunks.splice(at + 1, 0, chunk.splice(MAX_CHUNK_LENGTH / 2));
     this.#forgetRanksAfter(at);
   }
@@ -58,12 +70,15 @@ export class SortedKeys {
     if (this.#unsorted.delete(key)) return;
     const at = this.#findChunk(key);
     const chunk = this.#chunks[at]!;
-    chunk.splice(
-      bisect(chunk.length, (i) => chunk[i]! < key),
-      1,
-    );
+    chunk.splice(countSmaller(chunk, key), 1);
     if (chunk.length === 0) this.#chunks.splice(at, 1);
     this.#forgetRanksAfter(at - 1);
+  }
+
+  has(key: string): boolean {
+    if (this.#unsorted.has(key)) return true;
+    const chunk = this.#chunks[this.#findChunk(key)];
+    return chunk !== undefined && chunk[countSmaller(chunk, key)] === key;
   }
 
   /** Returns the number of keys before this one, which need not be in the set. */
@@ -72,7 +87,7 @@ export class SortedKeys {
     this.#sort();
     const at = this.#findChunk(key);
     const chunk = this.#chunks[at]!;
-    return this.#rankChunks()[at]! + bisect(chunk.length, (i) => chunk[i]! < key);
+    return this.#rankChunks()[at]! + countSmaller(chunk, key);
   }
 
   at(rank: number): string | undefined {
@@ -85,7 +100,13 @@ export class SortedKeys {
 
   #findChunk(key: string): number {
     const chunks = this.#chunks;
-    return Math.max(0, bisect(chunks.length, (i) => chunks[i]![0]! <= key) - 1);
+    const last = this.#lastChunk;
+    const isSame =
+      last < chunks.length &&
+      chunks[last]![0]! <= key &&
+      (last + 1 === chunks.length || key < chunks[last + 1]![0]!);
+    if (!isSame) this.#lastChunk = Math.max(0, bisect(chunks.length, (i) => chunks[i]![0]! <= key) - 1);
+    return this.#lastChunk;
   }
 
   #forgetRanksAfter(chunk: number): void {
