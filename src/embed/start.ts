@@ -1,95 +1,18 @@
 /** The embedding API for one node: its options, which are the keys of the configuration file, and its start. */
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
-import type { BucketOptions } from '../client/create-bucket.js';
+import { warn } from '../client/known-options.js';
 import { checkConfiguration } from '../server/configuration/index.js';
-import type { LogLevel, NodeConfiguration } from '../server/configuration/types.js';
+import type { NodeConfiguration } from '../server/configuration/types.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { isEphemeral, newEphemeralId } from './ephemeral.js';
+import type { NodeSettings } from './node-settings.js';
 import { freePorts } from './ports.js';
 import { TemporaryDirectory } from './temporary-directory.js';
 
-/**
- * The keys, values and defaults of the configuration file (`docs/configuration.md`), and a logger. Durations need a unit
- * (`500ms`, `10s`), sizes may have one (`64kb`).
- */
-export interface StartNodeOptions {
-  readonly node?: {
-    readonly id?: string;
-    readonly dataDir?: string;
-    /** Default: both. */
-    readonly roles?: readonly ('storage' | 'coordinator')[];
-    readonly zone?: string;
-    readonly weight?: number;
-    /** A spare joins a cluster but stores nothing until it replaces another node. */
-    readonly spare?: boolean;
-  };
-  /** `host:port`; port 0 chooses a free one. */
-  readonly listen?: { readonly resp?: string; readonly http?: string; readonly grpc?: string };
-  readonly advertise?: string;
-  readonly cluster?: {
-    readonly name?: string;
-    readonly join?: readonly string[];
-    readonly replicas?: number;
-    /** A new cluster gets this many numbered databases, as in Redis, instead of the built-in buckets. */
-    readonly databases?: number;
-    readonly leaseReads?: boolean;
-    readonly electionTimeout?: string;
-    readonly leaderSilence?: string;
-    readonly heartbeatInterval?: string;
-  };
-  readonly storage?: {
-    readonly sync?: 'always' | 'interval' | 'never';
-    readonly syncStrategy?: 'auto' | 'blocking' | 'background';
-    readonly mirrorDir?: string;
-    readonly checkpointInterval?: string;
-    readonly scrubInterval?: string;
-  };
-  readonly quorum?: {
-    readonly timeout?: string;
-    readonly maxClockDrift?: string;
-    readonly readRepairChance?: number;
-    readonly tombstoneGrace?: string;
-    readonly maxHintAge?: string;
-    readonly maxHintBytes?: number | string;
-    readonly hintRate?: number | string;
-    readonly repairInterval?: string;
-    readonly repairRate?: number | string;
-  };
-  /** The missing ones are created before `ready()` resolves. */
-  readonly buckets?: readonly BucketOptions[];
-  readonly security?: {
-    /** Files in PEM, with paths from the working directory. */
-    readonly tls?: {
-      readonly cert: string;
-      readonly key?: string;
-      readonly ca?: string;
-      readonly optional?: boolean;
-      readonly requireClientCertificate?: boolean;
-    };
-    /** The first users of a new cluster; `rules` as in `ACL SETUSER`. */
-    readonly users?: readonly {
-      readonly name: string;
-      readonly password?: string;
-      readonly passwordHash?: string;
-      readonly rules?: string;
-    }[];
-    /** `log`, or the path of a file. */
-    readonly audit?: string;
-    readonly origins?: readonly string[];
-    readonly hosts?: readonly string[];
-  };
-  readonly limits?: {
-    readonly maxKeyBytes?: number | string;
-    readonly maxValueBytes?: number | string;
-    readonly maxConnections?: number;
-    readonly maxConnectionsPerAddress?: number;
-    readonly maxConnectionsPerUser?: number;
-    readonly idleTimeout?: string;
-  };
-  /** `level`: the lines that reach `logger`. */
-  readonly log?: { readonly level?: LogLevel };
-  /** Gets the node's log lines; pino and similar loggers fit. Default: they are dropped. */
+/** The keys, values and defaults of the configuration file, and a logger. Missing `buckets` are created before `ready()` resolves. */
+export interface StartNodeOptions extends NodeSettings {
+  /** Gets the node's log lines of `log.level` and above; pino and similar loggers fit. Default: they are dropped. */
   readonly logger?: Logger;
 }
 
@@ -104,6 +27,8 @@ export function configurationOf(options: StartNodeOptions, origin: string): Node
     const reason = cause instanceof Error ? cause.message : String(cause);
     throw new QuoinError('CONFIG_INVALID', `${origin}: the options are not plain data: ${reason}`, { cause });
   }
+  if (options.log?.format !== undefined)
+    warn(`${origin}: log.format has no effect; the logger formats the lines`);
   return checkConfiguration(plain, origin);
 }
 

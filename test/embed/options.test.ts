@@ -1,15 +1,18 @@
 /** Options of the embedding API: checked before anything is started, by the rules of the configuration file. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, expectTypeOf, test } from 'vitest';
+import { renderSettings, SETTINGS_PATH } from '../../scripts/option-types.js';
+import type { BucketOptions } from '../../src/client/create-bucket.js';
 import { startCluster } from '../../src/embed/cluster.js';
 import { readLayout, writeLayout } from '../../src/embed/cluster-layout.js';
 import { addressesFrom, freeAddresses } from '../../src/embed/ports.js';
 import { configurationOf, type StartNodeOptions, startNode } from '../../src/embed/start.js';
 import { workerLogger } from '../../src/embed/worker-logger.js';
 import { parseConfiguration } from '../../src/server/configuration/index.js';
+import type { BucketDocument } from '../../src/server/configuration/schema.js';
 
 let directory: string;
 beforeEach(() => {
@@ -28,6 +31,16 @@ describe('options of a node', () => {
       limits: { maxValueBytes: '1mb' },
     };
     expect(configurationOf(options, 'test')).toEqual(parseConfiguration(JSON.stringify(options), 'test'));
+  });
+
+  test('have the type that `npm run build:options` writes from the schema', () => {
+    expect(readFileSync(SETTINGS_PATH, 'utf8')).toBe(renderSettings());
+    const options: StartNodeOptions = {
+      node: { roles: ['log', 'coordinator'] },
+      cluster: { replaceAfter: '5m', join: ['127.0.0.1:1'] },
+    };
+    expect(configurationOf(options, 'test').cluster.replaceAfterMs).toBe(300_000);
+    expectTypeOf<keyof BucketOptions>().toEqualTypeOf<keyof BucketDocument>();
   });
 
   test('left out are those of a file without keys', () => {

@@ -25,22 +25,25 @@ import {
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from './units.js';
 
 function duration(range: { readonly minMs: number; readonly maxMs: number }) {
-  return z.union([z.string(), z.number()]).transform((value, context) => {
-    const durationMs = parseDurationMs(String(numberOf(value)));
-    if (durationMs === undefined) {
-      context.addIssue({
-        code: 'custom',
-        message: 'must be a duration with its unit, such as 500ms, 10s or 30m',
-      });
-      return z.NEVER;
-    }
-    if (durationMs < range.minMs || durationMs > range.maxMs) {
-      const bounds = `${formatDuration(range.minMs)} and ${formatDuration(range.maxMs)}`;
-      context.addIssue({ code: 'custom', message: `must lie between ${bounds}` });
-      return z.NEVER;
-    }
-    return durationMs;
-  });
+  return z
+    .union([z.string(), z.number()])
+    .transform((value, context) => {
+      const durationMs = parseDurationMs(String(numberOf(value)));
+      if (durationMs === undefined) {
+        context.addIssue({
+          code: 'custom',
+          message: 'must be a duration with its unit, such as 500ms, 10s or 30m',
+        });
+        return z.NEVER;
+      }
+      if (durationMs < range.minMs || durationMs > range.maxMs) {
+        const bounds = `${formatDuration(range.minMs)} and ${formatDuration(range.maxMs)}`;
+        context.addIssue({ code: 'custom', message: `must lie between ${bounds}` });
+        return z.NEVER;
+      }
+      return durationMs;
+    })
+    .describe('duration');
 }
 
 function size(range: { readonly minBytes: number; readonly maxBytes: number }) {
