@@ -25,13 +25,16 @@ export type {
   ExpiryOptions,
   HasOptions,
   JsonBucket,
+  JsonChange,
   JsonEntry,
+  JsonKeyedEntry,
   KeyedEntry,
   ReadOptions,
   ScanOptions,
   Transaction,
   WriteOptions,
 } from './client/bucket.js';
+export type { Change, Changes, WatchOptions } from './client/changes.js';
 export type * from './client/collections/stream-types.js';
 export type * from './client/collections/types.js';
 export type { BucketOptions } from './client/create-bucket.js';

@@ -17,7 +17,7 @@ import {
 import type { WatchOptions } from './changes.js';
 import { KnownOptions } from './known-options.js';
 
-/** The options of all methods together: an application may hand the same object to several of them. */
+/** The options of all methods together. */
 const BUCKET_OPTIONS = new KnownOptions<ReadOptions & WriteOptions & EntriesOptions & WatchOptions>(
   'a bucket',
   {
@@ -38,8 +38,34 @@ const BUCKET_OPTIONS = new KnownOptions<ReadOptions & WriteOptions & EntriesOpti
   },
 );
 
+/** An application may pass a held lock, `{ signal, token }`, to every call, and one `{ r, w }` to every call on a key. */
+const OF_CALL = ['signal', 'token'];
+const OF_KEY = [...OF_CALL, 'r', 'w'];
+const OF_RANGE = [...OF_CALL, 'prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'];
+const METHOD_OPTIONS = {
+  get: [...OF_KEY, 'maxStalenessMs'],
+  has: OF_KEY,
+  set: [...OF_KEY, 'ttlMs'],
+  delete: OF_KEY,
+  increment: [...OF_KEY, 'ttlMs'],
+  touch: OF_KEY,
+  getAndDelete: OF_KEY,
+  getOrSet: [...OF_KEY, 'ttlMs'],
+  transaction: OF_KEY,
+  'tx.set': ['ttlMs'],
+  scan: [...OF_CALL, 'prefix', 'pageSize'],
+  entries: [...OF_RANGE, 'keysOnly'],
+  'json().entries': OF_RANGE,
+  watch: [...OF_CALL, 'prefix', 'after'],
+} satisfies Record<string, readonly string[]>;
+
+/** Warns of options that the method ignores. Never throws. */
+export function checkOptions(method: keyof typeof METHOD_OPTIONS, options: object | undefined): void {
+  if (options !== undefined) BUCKET_OPTIONS.checkFor(method, METHOD_OPTIONS[method], options);
+}
+
 const BUCKET_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
-const DEFAULT_PAGE_SIZE = 1000;
+export const DEFAULT_PAGE_SIZE = 1000;
 /** Longest time to live: 15 digits of milliseconds, some 31 thousand years, which every way to a node can carry. */
 const MAX_TTL_MS = 1e15 - 1;
 
@@ -58,7 +84,7 @@ export function watchOf(options: WatchOptions): {
   readonly prefix: Buffer;
   readonly after: string | undefined;
 } {
-  BUCKET_OPTIONS.check(options);
+  checkOptions('watch', options);
   const { prefix = '', after } = options;
   if (after === undefined || (typeof after === 'string' && POSITION.test(after)))
     return { prefix: toBuffer(prefix), after };
@@ -93,7 +119,6 @@ export function replicasOf(
   name: 'r' | 'w',
   options: (ReadOptions & WriteOptions) | undefined,
 ): number | undefined {
-  BUCKET_OPTIONS.check(options);
   const replicas = options?.[name];
   if (replicas === undefined || (Number.isSafeInteger(replicas) && replicas >= 1)) return replicas;
   throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a whole number from 1 to the bucket's n`);
@@ -116,7 +141,7 @@ export function expectedOf(expected: number | 'absent'): number | 'absent' {
 }
 
 export function pageSizeOf(options: ScanOptions): number {
-  BUCKET_OPTIONS.check(options);
+  checkOptions('scan', options);
   return checkPageSize(options.pageSize);
 }
 
@@ -147,7 +172,8 @@ export interface EntriesQuestion {
 }
 
 export function entriesQuestionOf(options: EntriesOptions = {}): EntriesQuestion {
-  const pageSize = pageSizeOf(options);
+  checkOptions('entries', options);
+  const pageSize = checkPageSize(options.pageSize);
   const { from = '', to = '', prefix = '', reverse = false, limit, keysOnly = false } = options;
   const copyOf = (bytes: Bytes): Buffer => Buffer.from(toBuffer(bytes));
   return {

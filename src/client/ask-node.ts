@@ -14,6 +14,7 @@ import {
 import { type Login, loginHeaders, NOBODY } from './login.js';
 import { type NodeAddress, parseNodeUrl } from './node-choice.js';
 import { errorIn, jsonObjectOf, NO_NODE } from './problem.js';
+import { linkSignals } from './signals.js';
 import { httpScheme } from './tls.js';
 
 export function jsonOf(answer: HttpAnswer, url: string): JsonObject {
@@ -60,19 +61,21 @@ async function ask(
   { login = NOBODY, signal }: AskOptions,
 ): Promise<Answered> {
   let node = parseNodeUrl(`${httpScheme(login.tls)}://${address}`);
-  const deadline = AbortSignal.timeout(timeoutMs);
-  const ending = signal === undefined ? deadline : AbortSignal.any([deadline, signal]);
+  const ending = new AbortController();
+  const unlink = linkSignals(ending, [AbortSignal.timeout(timeoutMs), signal]);
   try {
-    let answer = await getOnce(node, path, login, timeoutMs, ending);
+    let answer = await getOnce(node, path, login, timeoutMs, ending.signal);
     const coordinator = redirectOf(node, answer);
     if (coordinator !== undefined) {
       node = coordinator;
-      answer = await getOnce(node, path, login, timeoutMs, ending);
+      answer = await getOnce(node, path, login, timeoutMs, ending.signal);
     }
     return { node, json: jsonOf(answer, node.url) };
   } catch (error) {
     if (!(error instanceof NoAnswer)) throw error;
     throw unreachable(node, error);
+  } finally {
+    unlink();
   }
 }
 
@@ -108,7 +111,8 @@ export async function findNode(
   ending?: AbortSignal,
 ): Promise<FoundNode> {
   const found = new AbortController();
-  const signal = ending === undefined ? found.signal : AbortSignal.any([found.signal, ending]);
+  const unlink = linkSignals(found, [ending]);
+  const { signal } = found;
   const attempts = addresses.map(async (address) => {
     const { node, json: map } = await ask(address, '/v1/cluster', searchMs, { login, signal });
     if (clusterId !== undefined && typeof map.id === 'string' && map.id !== clusterId)
@@ -120,6 +124,7 @@ export async function findNode(
   } catch (error) {
     throw error instanceof AggregateError ? error.errors[0] : error;
   } finally {
+    unlink();
     found.abort();
   }
 }

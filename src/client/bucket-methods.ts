@@ -85,7 +85,7 @@ export abstract class BucketMethods implements TransactionalBucket, LockPlaces, 
     value: Bytes,
     options?: ExpiryOptions,
   ): Promise<number | undefined>;
-  abstract increment(key: Bytes, by?: number, options?: ChangeOptions): Promise<number>;
+  abstract increment(key: Bytes, by?: number, options?: ExpiryOptions): Promise<number>;
   abstract touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean>;
   abstract getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined>;
   abstract scanBytes(options?: ScanOptions): AsyncIterable<Buffer>;
@@ -105,6 +105,7 @@ export abstract class BucketMethods implements TransactionalBucket, LockPlaces, 
   }
 
   async getMany(keys: Iterable<Bytes>, options?: ReadOptions): Promise<(Buffer | undefined)[]> {
+    options?.signal?.throwIfAborted();
     return await forEach(Array.from(keys, ownBytes), (key) => this.get(key, options));
   }
 
@@ -112,6 +113,7 @@ export abstract class BucketMethods implements TransactionalBucket, LockPlaces, 
     entries: Iterable<readonly [key: Bytes, value: Bytes]>,
     options?: WriteOptions,
   ): Promise<number[]> {
+    options?.signal?.throwIfAborted();
     const own = Array.from(entries, ([key, value]) => [ownBytes(key), ownBytes(value)] as const);
     return await forEach(own, ([key, value]) => this.set(key, value, options));
   }

@@ -8,7 +8,7 @@
  * Bytes are taken when a method is called: what the caller does with its buffers afterwards does no harm.
  */
 import { QuoinError } from '../base/errors.js';
-import type { Changes, WatchOptions } from './changes.js';
+import type { Change, Changes, WatchOptions } from './changes.js';
 import type { StreamHandle } from './collections/stream-types.js';
 import type { HashHandle, ListHandle, SetHandle, SortedSetHandle } from './collections/types.js';
 import type { Bytes, CallOptions, ChangeOptions } from './inputs.js';
@@ -102,6 +102,16 @@ export interface JsonEntry<Value> extends Omit<Entry, 'value'> {
   readonly value: Value;
 }
 
+export interface JsonKeyedEntry<Value> extends Omit<KeyedEntry, 'value'> {
+  readonly value: Value;
+}
+
+export type JsonChange<Value> = Omit<Change, 'type' | 'value'> &
+  (
+    | { readonly type: 'put'; readonly value: Value }
+    | { readonly type: Exclude<Change['type'], 'put'>; readonly value: undefined }
+  );
+
 /**
  * A bucket whose values are JSON. What reads rejects with WRONG_TYPE when a value is not JSON, or not as the schema wants it; what writes rejects with
  * WRONG_ARGUMENTS and writes nothing.
@@ -121,6 +131,9 @@ export interface JsonBucket<Input, Output = Input> {
     options?: ExpiryOptions,
   ): Promise<number | undefined>;
   getOrSet(key: Bytes, compute: () => Input | Promise<Input>, options?: WriteOptions): Promise<Output>;
+  /** This loop and that of `watch` leave out the records that `lock`, `once` and `getOrSet` keep in the bucket. */
+  entries(options?: Omit<EntriesOptions, 'keysOnly'>): AsyncIterable<JsonKeyedEntry<Output>>;
+  watch(options?: WatchOptions): Changes<JsonChange<Output>>;
 }
 
 export interface Bucket {
@@ -154,10 +167,10 @@ export interface Bucket {
     options?: ExpiryOptions,
   ): Promise<number | undefined>;
   /**
-   * Adds a whole number to the integer that the key holds as text, and returns the sum. A key that is not there counts as 0; one that is there keeps
-   * its time to live. Eventual buckets refuse it with READ_MODIFY_WRITE, and so they do `touch`, `getAndDelete` and `transaction`.
+   * Adds a whole number to the integer that the key holds as text, and returns the sum. A key that is not there counts as 0 and gets `ttlMs`; one that
+   * is there keeps its time to live. Eventual buckets refuse it with READ_MODIFY_WRITE, and so they do `touch`, `getAndDelete` and `transaction`.
    */
-  increment(key: Bytes, by?: number, options?: ChangeOptions): Promise<number>;
+  increment(key: Bytes, by?: number, options?: ExpiryOptions): Promise<number>;
   /** Gives the key another time to live, in milliseconds; 0: it never expires. True when there is such a key. */
   touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean>;
   /** Removes the key and returns the value that it had. */

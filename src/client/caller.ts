@@ -28,7 +28,7 @@ import type { PendingRequest } from './resp-client.js';
 import { failureOf } from './resp-failure.js';
 import { RespError, type RespValue } from './resp-reader.js';
 import { Rounds } from './rounds.js';
-import { onAbort } from './signals.js';
+import { onAbort, unlessAborted } from './signals.js';
 import { runTraced, tracerProvider } from './tracing.js';
 import { WriteSessions, type WriteStamp } from './write-sessions.js';
 
@@ -304,11 +304,13 @@ export class Caller implements Transports {
   }
 
   /** Waits for an answer that may take long, and holds up no other call. `waitMs`: less than the time of a call. */
-  wait<Result>(callFor: (waitMs: number) => Call<Result>, signal: AbortSignal): Promise<Result> {
-    if (this.isClosed) return Promise.reject(new QuoinError('CLOSED', 'the client is closed'));
+  async wait<Result>(callFor: (waitMs: number) => Call<Result>, signal: AbortSignal): Promise<Result> {
+    signal.throwIfAborted();
+    if (this.isClosed) throw new QuoinError('CLOSED', 'the client is closed');
     const { timeoutMs } = this.#options;
     const call = callFor(Math.min(LONGEST_WAIT_MS, Math.floor(timeoutMs / 2)));
-    return this.askNodes(call, new Attempts(call), performance.now() + timeoutMs, signal);
+    const asking = this.askNodes(call, new Attempts(call), performance.now() + timeoutMs, signal);
+    return await unlessAborted(asking, signal);
   }
 
   /**

@@ -31,8 +31,8 @@ export interface Change {
   readonly position: string;
 }
 
-/** An endless iteration, until the loop ends. */
-export interface Changes extends AsyncIterableIterator<Change> {
+/** An endless iteration, until the loop ends. After an abort of its signal it rejects with the signal's reason. */
+export interface Changes<Item = Change> extends AsyncIterableIterator<Item> {
   /** Resolves when the watch has begun: every later change will come. Rejects as the iteration does. */
   readonly begun: Promise<void>;
 }

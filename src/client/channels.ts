@@ -6,7 +6,7 @@
  * Invariants: a message is sent once at most; the process stays alive while there are subscriptions.
  */
 import { asError, QuoinError } from '../base/errors.js';
-import { type Bytes, toBuffer } from './bucket.js';
+import { type Bytes, type CallOptions, toBuffer } from './bucket.js';
 import type { ChannelPlaces } from './channel-places.js';
 import { KnownOptions } from './known-options.js';
 import type { MessageListener, RespClient } from './resp-client.js';
@@ -21,10 +21,12 @@ const LONGEST_PAUSE_MS = 2000;
 const PING_INTERVAL_MS = 4000;
 
 const OPTIONS = new KnownOptions<SubscribeOptions>('subscribe', { signal: true });
+const PUBLISH_OPTIONS = new KnownOptions<CallOptions>('publish', { signal: true });
+const NEVER = new AbortController().signal;
 
 export interface Messaging {
   /** Sends a message to all subscribers of a channel in the cluster, and resolves to their number. */
-  publish(channel: string, message: Bytes): Promise<number>;
+  publish(channel: string, message: Bytes, options?: CallOptions): Promise<number>;
   /** Subscribes to a channel, at once; the messages come in a loop (`for await`). */
   subscribe(channel: string, options?: SubscribeOptions): Subscription;
 }
@@ -56,13 +58,16 @@ export class Channels implements Messaging, MessageListener {
     this.#timeoutMs = timeoutMs;
   }
 
-  async publish(channel: string, message: Bytes): Promise<number> {
+  async publish(channel: string, message: Bytes, options?: CallOptions): Promise<number> {
+    PUBLISH_OPTIONS.check(options);
+    const signal = options?.signal ?? NEVER;
+    signal.throwIfAborted();
     // Copied, since it may wait for a connection.
     const payload = Buffer.from(toBuffer(message));
     const name = checkedChannel(channel);
-    const client = await this.#connected();
+    const client = await unlessAborted(this.#connected(), signal);
     try {
-      return Number(await client.command('PUBLISH', name, payload));
+      return Number(await unlessAborted(client.command('PUBLISH', name, payload), signal));
     } catch (error) {
       throw error instanceof RespError ? failureOf(error) : error;
     }

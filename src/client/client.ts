@@ -168,7 +168,7 @@ export function connect(options: ConnectOptions): Client {
       await requestBucket(caller, policy, signal);
       return new KeyBucket(policy.name, caller);
     },
-    publish: (channel, message) => channels.publish(channel, message),
+    publish: (channel, message, publishing) => channels.publish(channel, message, publishing),
     subscribe: (channel, subscribing) => channels.subscribe(channel, subscribing),
     close: () => {
       channels.close();

@@ -8,6 +8,7 @@
  * Eventual buckets cannot compare, so each process computes there by itself.
  */
 import { QuoinError } from '../base/errors.js';
+import { checkOptions } from './arguments.js';
 import { type Bucket, type Bytes, ownBytes, type WriteOptions } from './bucket.js';
 import { pause, unlessAborted } from './signals.js';
 
@@ -26,6 +27,7 @@ export class Computations {
   readonly #running = new Map<string, Promise<Buffer>>();
 
   async getOrSet(bucket: Bucket, key: Bytes, compute: Compute, options: WriteOptions = {}): Promise<Buffer> {
+    checkOptions('getOrSet', options);
     const own = ownBytes(key);
     const { signal = NEVER, ...others } = options;
     const present = await bucket.get(own, { signal });

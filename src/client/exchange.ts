@@ -7,6 +7,7 @@ import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { NodeAddress } from './node-choice.js';
 import { builtinModule } from './platform.js';
+import { linkSignals } from './signals.js';
 import { connectionProblem, type TlsOptions, tlsRemedy } from './tls.js';
 
 export interface HttpRequest {
@@ -84,13 +85,16 @@ async function fetchAnswer(
   // A URL parser takes a key `.` or `..` for a step to another folder, percent-encoded or not.
   if (new URL(url).pathname !== path.split('?', 1)[0])
     throw new NoAnswer(`this runtime cannot send the path ${path}`, false, undefined);
+  const ending = new AbortController();
+  const unlink = linkSignals(ending, [signal, AbortSignal.timeout(silenceMs)]);
   try {
-    const ending = AbortSignal.any([signal, AbortSignal.timeout(silenceMs)]);
-    const answer = await fetch(url, { method, headers, signal: ending, ...(body && { body }) });
+    const answer = await fetch(url, { method, headers, signal: ending.signal, ...(body && { body }) });
     const received = Buffer.from(await answer.arrayBuffer());
     return { status: answer.status, headers: Object.fromEntries(answer.headers), body: received };
   } catch (error) {
     throw new NoAnswer(error instanceof Error ? connectionProblem(error) : String(error), true, error);
+  } finally {
+    unlink();
   }
 }
 

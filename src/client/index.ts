@@ -12,13 +12,16 @@ export type {
   ExpiryOptions,
   HasOptions,
   JsonBucket,
+  JsonChange,
   JsonEntry,
+  JsonKeyedEntry,
   KeyedEntry,
   ReadOptions,
   ScanOptions,
   Transaction,
   WriteOptions,
 } from './bucket.js';
+export type { Change, Changes, WatchOptions } from './changes.js';
 export { type Client, type ConnectOptions, connect } from './client.js';
 export type * from './collections/stream-types.js';
 export type * from './collections/types.js';

@@ -1,19 +1,32 @@
 /** A bucket whose values are JSON. */
+
+import { checkLimit, checkOptions, DEFAULT_PAGE_SIZE } from './arguments.js';
 import {
   type Bucket,
   type Bytes,
+  type EntriesOptions,
   type ExpiryOptions,
   type JsonBucket,
+  type JsonChange,
   type JsonEntry,
+  type JsonKeyedEntry,
   ownBytes,
   type ReadOptions,
   type WriteOptions,
 } from './bucket.js';
+import type { Changes, WatchOptions } from './changes.js';
 import { jsonOf, valueInJson } from './json-text.js';
 import type { StandardSchema } from './standard-schema.js';
 
 function nameOf(key: Bytes): string {
   return typeof key === 'string' ? key : Buffer.from(key).toString('utf8');
+}
+
+/** Recognizes a lock's queue and leases, the marker of a computation, and the last time of a job. None of them is JSON that an application wrote. */
+function isInternal(key: string, value: Buffer | undefined): boolean {
+  if (key.startsWith('{lock:') || key.startsWith('{lock}')) return true;
+  if (key.endsWith(':computing')) return value === undefined || value.length === 0;
+  return key.endsWith(':last') && /^\d{4}-\d\d-\d\dT/.test(value?.toString('latin1', 0, 11) ?? '');
 }
 
 export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, Output> {
@@ -72,6 +85,49 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     const own = ownBytes(key);
     const encode = async (): Promise<string> => await this.#encode(own, await compute());
     return await this.#decode(own, await this.bucket.getOrSet(own, encode, options));
+  }
+
+  async *entries(options: Omit<EntriesOptions, 'keysOnly'> = {}): AsyncIterable<JsonKeyedEntry<Output>> {
+    checkOptions('json().entries', options);
+    const { limit, ...range } = options;
+    let left = checkLimit(limit);
+    // The limit is counted here, because entries that are left out must not count.
+    const pageSize = range.pageSize ?? Math.min(left, DEFAULT_PAGE_SIZE);
+    for await (const entry of this.bucket.entries({ ...range, pageSize, keysOnly: false })) {
+      if (isInternal(entry.key, entry.value)) continue;
+      yield { ...entry, value: await this.#decode(entry.key, entry.value) };
+      if (--left === 0) return;
+    }
+  }
+
+  watch(options?: WatchOptions): Changes<JsonChange<Output>> {
+    const changes = this.bucket.watch(options);
+    const take = async (): Promise<IteratorResult<JsonChange<Output>, undefined>> => {
+      for (;;) {
+        const next = await changes.next();
+        if (next.done === true) return { done: true, value: undefined };
+        const { type, value, ...change } = next.value;
+        if (isInternal(change.key, value)) continue;
+        if (type !== 'put') return { value: { ...change, type, value: undefined }, done: false };
+        return { value: { ...change, type, value: await this.#decode(change.key, value!) }, done: false };
+      }
+    };
+    // A schema may be asynchronous, so concurrent calls of `next` wait for each other.
+    let previous: Promise<unknown> = Promise.resolve();
+    const decoded: Changes<JsonChange<Output>> = {
+      begun: changes.begun,
+      next: () => {
+        const result = previous.then(take);
+        previous = result.catch(() => undefined);
+        return result;
+      },
+      return: async () => {
+        await changes.return?.();
+        return { done: true, value: undefined };
+      },
+      [Symbol.asyncIterator]: () => decoded,
+    };
+    return decoded;
   }
 
   #encode(key: Bytes, value: Input): Promise<string> {

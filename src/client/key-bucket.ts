@@ -2,6 +2,7 @@
 import { QuoinError } from '../base/errors.js';
 import type { PlainReply } from '../base/plain-reply.js';
 import {
+  checkOptions,
   entriesQuestionOf,
   expectedOf,
   incrementOf,
@@ -50,6 +51,7 @@ import {
   TOUCH,
 } from './operation-call.js';
 import { type Page, PageCall } from './page-call.js';
+import { untilAborted } from './signals.js';
 import type { TransactionStep } from './transaction.js';
 
 function readChoiceOf(options: ReadOptions | undefined): ReadChoice {
@@ -71,33 +73,40 @@ export class KeyBucket extends BucketMethods {
   }
 
   async get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
+    checkOptions('get', options);
     return await this.#caller.run(new ReadCall(this.#words, key, readChoiceOf(options)), options?.signal);
   }
 
   async getEntry(key: Bytes, options?: ReadOptions): Promise<Entry | undefined> {
+    checkOptions('get', options);
     return await this.#caller.run(new EntryCall(this.#words, key, readChoiceOf(options)), options?.signal);
   }
 
   async set(key: Bytes, value: Bytes, options?: WriteOptions): Promise<number> {
+    checkOptions('set', options);
     const choice = { ttlMs: ttlOf(options), w: replicasOf('w', options), token: tokenOf(options) };
     return await this.#caller.run(new WriteCall(this.#words, key, value, choice), options?.signal);
   }
 
   async delete(key: Bytes, options?: DeleteOptions): Promise<boolean> {
+    checkOptions('delete', options);
     const choice = { w: replicasOf('w', options), token: tokenOf(options) };
     return await this.#caller.run(new RemoveCall(this.#words, key, choice), options?.signal);
   }
 
   async has(key: Bytes, options?: HasOptions): Promise<boolean> {
+    checkOptions('has', options);
     return await this.#operate(HAS, key, { r: replicasOf('r', options) }, options);
   }
 
-  async increment(key: Bytes, by = 1, options?: ChangeOptions): Promise<number> {
-    const choice = { argument: incrementOf(by), token: tokenOf(options) };
+  async increment(key: Bytes, by = 1, options?: ExpiryOptions): Promise<number> {
+    checkOptions('increment', options);
+    const choice = { argument: incrementOf(by), ttlMs: ttlOf(options), token: tokenOf(options) };
     return await this.#operate(INCREMENT, key, choice, options);
   }
 
   async touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean> {
+    checkOptions('touch', options);
     const choice = { argument: ttlOf({ ttlMs }), token: tokenOf(options) };
     const isChanged = await this.#operate(TOUCH, key, choice, options);
     // A key that never expires is not changed by the wish that it never does.
@@ -105,6 +114,7 @@ export class KeyBucket extends BucketMethods {
   }
 
   async getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined> {
+    checkOptions('getAndDelete', options);
     return await this.#operate(TAKE, key, { token: tokenOf(options) }, options);
   }
 
@@ -114,6 +124,7 @@ export class KeyBucket extends BucketMethods {
     value: Bytes,
     options?: ExpiryOptions,
   ): Promise<number | undefined> {
+    checkOptions('set', options);
     return await this.#setWhere(expectedOf(expected), key, value, options);
   }
 
@@ -131,7 +142,7 @@ export class KeyBucket extends BucketMethods {
         new PageCall(this.name, prefix, limit, cursor),
         options.signal,
       );
-      yield* page.keys;
+      yield* untilAborted(page.keys, options.signal);
       cursor = page.cursor;
     }
   }
@@ -146,7 +157,7 @@ export class KeyBucket extends BucketMethods {
         new EntriesCall(this.name, question, limit, cursor),
         options?.signal,
       );
-      yield* page.entries;
+      yield* untilAborted(page.entries, options?.signal);
       left -= page.entries.length;
       cursor = page.cursor ?? undefined;
     } while (cursor !== undefined && left > 0);

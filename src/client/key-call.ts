@@ -41,7 +41,7 @@ export class BucketWords {
 
 export const R = encodedWord('R');
 const W = encodedWord('W');
-const TTL = encodedWord('TTL');
+export const TTL = encodedWord('TTL');
 export const TOKEN = encodedWord('TOKEN');
 const IF = encodedWord('IF');
 const ABSENT = encodedWord('absent');

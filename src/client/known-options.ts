@@ -29,6 +29,10 @@ export class KnownOptions<Options extends object> {
 
   check(options: object | undefined): void {
     if (options === undefined || options === null) return;
+    if (typeof options !== 'object') {
+      warn(`${this.#owner}: options must be an object; the ${typeof options} in their place has no effect`);
+      return;
+    }
     for (const name of Object.keys(options)) {
       if (this.#names.has(name)) continue;
       const known = [...this.#names];
@@ -37,5 +41,14 @@ export class KnownOptions<Options extends object> {
       const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
       warn(`${this.#owner}: the option ${name} is unknown and has no effect; ${hint}`);
     }
+  }
+
+  /** Also warns of options that only the owner's other methods have. */
+  checkFor(method: string, used: readonly string[], options: object | undefined): void {
+    this.check(options);
+    if (typeof options !== 'object' || options === null) return;
+    for (const name of Object.keys(options))
+      if (!used.includes(name) && this.#names.has(name) && Reflect.get(options, name) !== undefined)
+        warn(`${this.#owner}: the option ${name} has no effect on ${method}`);
   }
 }

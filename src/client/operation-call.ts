@@ -6,7 +6,7 @@ import type { JsonObject } from '../base/json-values.js';
 import type { Bytes } from './bucket.js';
 import { unexpectedAnswer } from './call.js';
 import type { HttpAnswer, HttpRequest } from './exchange.js';
-import { type BucketWords, KeyCall, R, TOKEN } from './key-call.js';
+import { type BucketWords, KeyCall, R, TOKEN, TTL } from './key-call.js';
 import { jsonBytes, keyIn, queryOf } from './key-requests.js';
 import { jsonObjectOf } from './problem.js';
 import { encodedWord, type RequestWriter } from './request-writer.js';
@@ -86,6 +86,8 @@ export const TOUCH: KeyOperation<boolean> = {
 export interface OperationChoice {
   /** The word behind the key. */
   readonly argument?: number | undefined;
+  /** Time to live of a counter that an increment creates. */
+  readonly ttlMs?: number | undefined;
   /** Replicas that must answer a read. */
   readonly r?: number | undefined;
   /** Of a lock that must be held. */
@@ -95,6 +97,7 @@ export interface OperationChoice {
 export class OperationCall<Result> extends KeyCall<Result> {
   readonly #operation: KeyOperation<Result>;
   readonly #argument: number | undefined;
+  readonly #ttlMs: number | undefined;
   readonly #r: number | undefined;
   readonly #token: number | undefined;
 
@@ -102,11 +105,12 @@ export class OperationCall<Result> extends KeyCall<Result> {
     words: BucketWords,
     operation: KeyOperation<Result>,
     key: Bytes,
-    { argument, r, token }: OperationChoice,
+    { argument, ttlMs, r, token }: OperationChoice,
   ) {
     super(words, key);
     this.#operation = operation;
     this.#argument = argument;
+    this.#ttlMs = ttlMs;
     this.#r = r;
     this.#token = token;
   }
@@ -121,6 +125,7 @@ export class OperationCall<Result> extends KeyCall<Result> {
 
   write(writer: RequestWriter, stamp: WriteStamp | undefined): void {
     const optionWords =
+      (this.#ttlMs === undefined ? 0 : 2) +
       (this.#r === undefined ? 0 : 2) +
       (this.#token === undefined ? 0 : 2) +
       (stamp === undefined ? 0 : STAMP_WORDS);
@@ -129,6 +134,10 @@ export class OperationCall<Result> extends KeyCall<Result> {
     writer.encoded(this.words.bucket);
     writer.bytes(this.key);
     if (this.#argument !== undefined) writer.word(String(this.#argument));
+    if (this.#ttlMs !== undefined) {
+      writer.encoded(TTL);
+      writer.number(this.#ttlMs);
+    }
     if (this.#r !== undefined) {
       writer.encoded(R);
       writer.number(this.#r);
@@ -145,7 +154,8 @@ export class OperationCall<Result> extends KeyCall<Result> {
   }
 
   request(): HttpRequest {
-    const operation = { ...this.#operation.fieldsOf(this.#argument), key: jsonBytes(this.key) };
+    const ttl = this.#ttlMs === undefined ? {} : { ttl: `${this.#ttlMs}ms` };
+    const operation = { ...this.#operation.fieldsOf(this.#argument), ...ttl, key: jsonBytes(this.key) };
     return operationsRequest(this.words.name, [operation], { r: this.#r, token: this.#token });
   }
 

@@ -14,7 +14,7 @@ import { type NodeAddress, NodeChoice, redisAddressOf } from './node-choice.js';
 import { type RespArgument, RespClient } from './resp-client.js';
 import { failureOf } from './resp-failure.js';
 import { RespError, type RespValue } from './resp-reader.js';
-import { unlessAborted } from './signals.js';
+import { linkSignals, unlessAborted } from './signals.js';
 
 /** Nodes that disagree on who leads may send a command round in circles. */
 const MAX_REDIRECTIONS = 5;
@@ -132,7 +132,9 @@ export class RedisTransport {
     const place = `${node.url}/${bucket ?? ''}`;
     const connection = this.#connections.get(place) ?? this.#connect(place, node, bucket);
     const isBrief = silenceMs < this.#options.timeoutMs;
-    const ending = isBrief ? AbortSignal.any([signal, AbortSignal.timeout(silenceMs)]) : signal;
+    const limit = new AbortController();
+    const unlink = linkSignals(limit, [signal, isBrief ? AbortSignal.timeout(silenceMs) : undefined]);
+    const ending = limit.signal;
     let isSent = false;
     try {
       const client = await unlessAborted(connection, ending);
@@ -145,6 +147,8 @@ export class RedisTransport {
         throw error instanceof RespError ? failureOf(error) : error;
       const reason = error instanceof QuoinError ? error.message : 'silent for too long';
       throw new NoAnswer(reason, isSent, error);
+    } finally {
+      unlink();
     }
   }
 

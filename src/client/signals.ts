@@ -37,6 +37,33 @@ export function unlessAborted<Result>(outcome: Promise<Result>, signal: AbortSig
   });
 }
 
+/** Yields the items of a page, and throws the signal's reason before the next one once that is aborted. */
+export function* untilAborted<Item>(items: Iterable<Item>, signal: AbortSignal | undefined): Iterable<Item> {
+  for (const item of items) {
+    signal?.throwIfAborted();
+    yield item;
+  }
+}
+
+/**
+ * Aborts `controller` with the reason of the first of these signals that is aborted. Returns a function that undoes the link.
+ *
+ * `AbortSignal.any` holds its sources weakly, so on Node.js 20 an `AbortSignal.timeout` among them can be collected and never fire
+ * (nodejs/node#57867). A listener keeps it alive.
+ */
+export function linkSignals(
+  controller: AbortController,
+  signals: readonly (AbortSignal | undefined)[],
+): () => void {
+  const links = signals.map((signal) => {
+    if (signal?.aborted === true) controller.abort(signal.reason);
+    return signal && onAbort(signal, () => controller.abort(signal.reason));
+  });
+  return () => {
+    for (const unlink of links) unlink?.();
+  };
+}
+
 /** Resolves after the pause, or when the signal is aborted. */
 export function pause(pauseMs: number, signal: AbortSignal, startTimer = startRealTimer): Promise<void> {
   return new Promise((resolve) => {

@@ -6,7 +6,7 @@
  */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { ttlOf } from './arguments.js';
+import { checkOptions, ttlOf } from './arguments.js';
 import {
   type Bucket,
   type Bytes,
@@ -16,7 +16,7 @@ import {
   ownBytes,
   type Transaction,
 } from './bucket.js';
-import { pause } from './signals.js';
+import { pause, unlessAborted } from './signals.js';
 
 const MOST_ATTEMPTS = 100;
 const FIRST_PAUSE_MS = 1;
@@ -64,6 +64,7 @@ class OptimisticTransaction implements Transaction {
   }
 
   set(key: Bytes, value: Bytes, options?: Pick<ExpiryOptions, 'ttlMs'>): void {
+    checkOptions('tx.set', options);
     this.#stepOf(key).write = { value: ownBytes(value), ttlMs: ttlOf(options) };
   }
 
@@ -106,12 +107,13 @@ export async function runTransaction<Result>(
   work: (tx: Transaction) => Promise<Result>,
   options: ChangeOptions,
 ): Promise<Result> {
+  checkOptions('transaction', options);
   const signal = options.signal ?? new AbortController().signal;
   let pauseMs = FIRST_PAUSE_MS;
   for (let attempt = 1; attempt <= MOST_ATTEMPTS; attempt++) {
     signal.throwIfAborted();
     const tx = new OptimisticTransaction(bucket, { signal: options.signal });
-    const result = await work(tx);
+    const result = await unlessAborted(Promise.resolve(work(tx)), signal);
     const { steps } = tx;
     // One read is a moment by itself.
     const isRead = steps.every(({ write }) => write === undefined) && steps.length < 2;

@@ -8,6 +8,7 @@
 import { changedKeys } from '../api/changed-keys.js';
 import { collectionCallOf, plainReplyOf } from '../api/collection-call.js';
 import { awaitTurn } from '../api/collection-turn.js';
+import { encodeExpiringIncrement, findSum } from '../api/expiring-counter.js';
 import { refusalOfToken, submitUnder } from '../api/fenced-writes.js';
 import { errorOfReply } from '../api/gateway.js';
 import { LockQueue } from '../api/lock-queue.js';
@@ -28,6 +29,7 @@ import {
   CHANGED,
   type CommandName,
   FENCED,
+  INCREMENT_WITH_TTL,
   LEAVE_PLACE,
   type Packet,
   READ_COLLECTION,
@@ -188,8 +190,9 @@ export class CallHost {
       return;
     }
     const { definition, args } = command;
+    const isExpiring = call.command === INCREMENT_WITH_TTL;
     // A transaction has the token in its arguments.
-    submitUnder(this.#node, call.command === 'quoin.exec' ? undefined : token, {
+    submitUnder(this.#node, call.command === 'quoin.exec' || isExpiring ? undefined : token, {
       definition,
       bucket,
       args,
@@ -197,7 +200,7 @@ export class CallHost {
       ordered: false,
       session: undefined,
       quorum: call.quorum,
-      completion: { complete: (reply) => this.#complete(call.id, reply) },
+      completion: { complete: (reply) => this.#complete(call.id, isExpiring ? findSum(reply) : reply) },
     });
   }
 
@@ -213,6 +216,11 @@ export class CallHost {
       } catch (error) {
         return ErrorReply.from(error);
       }
+    }
+    if (call.command === INCREMENT_WITH_TTL) {
+      const [key, by, ttlMs] = call.args as [Buffer, Buffer, Buffer];
+      const args = this.#tooLarge(key, undefined) ?? encodeExpiringIncrement(bucket, [key, by], ttlMs, token);
+      return args instanceof ErrorReply ? args : { definition: registeredCommand('quoin.exec'), args };
     }
     const definition = registeredCommand(call.command);
     const args = this.#argumentsOf(call, token, bucket);

@@ -109,8 +109,8 @@ export class EmbeddedCluster implements Messaging, BucketCreator {
     return this.bucket(policy.name);
   }
 
-  publish(channel: string, message: Bytes): Promise<number> {
-    return this.#channels.publish(channel, message);
+  publish(channel: string, message: Bytes, options?: CallOptions): Promise<number> {
+    return this.#channels.publish(channel, message, options);
   }
 
   subscribe(channel: string, options?: SubscribeOptions): Subscription {

@@ -2,6 +2,7 @@
 import { type ErrorCode, invariant, QuoinError } from '../base/errors.js';
 import { rangeOf, restOfRange } from '../base/key-range.js';
 import {
+  checkOptions,
   entriesQuestionOf,
   expectedOf,
   incrementOf,
@@ -39,7 +40,7 @@ import type { CollectionCommand, CommandWords } from '../client/collections/comm
 import { Computations } from '../client/computations.js';
 import type { LockPlace, PlaceWish } from '../client/locks/lock-places.js';
 import type { ChangedKeys } from '../client/near-cache/changed-keys.js';
-import { unlessAborted } from '../client/signals.js';
+import { unlessAborted, untilAborted } from '../client/signals.js';
 import type { ApplicationClock } from '../client/timers.js';
 import type { TransactionStep } from '../client/transaction.js';
 import type { QuorumChoice } from '../replication/request.js';
@@ -50,6 +51,7 @@ import {
   CHANGED,
   type CommandName,
   FENCED,
+  INCREMENT_WITH_TTL,
   LEAVE_PLACE,
   READ_COLLECTION,
   TAKE_PLACE,
@@ -134,6 +136,7 @@ export class EmbeddedBucket extends BucketMethods {
   }
 
   async getEntry(key: Bytes, options?: ReadOptions): Promise<Entry | undefined> {
+    checkOptions('get', options);
     if (options?.maxStalenessMs !== undefined)
       throw new QuoinError(
         'NOT_SUPPORTED',
@@ -152,25 +155,33 @@ export class EmbeddedBucket extends BucketMethods {
   }
 
   async set(key: Bytes, value: Bytes, options?: WriteOptions): Promise<number> {
+    checkOptions('set', options);
     return numberOf(await this.#put(key, value, options, ANY));
   }
 
   async delete(key: Bytes, options?: DeleteOptions): Promise<boolean> {
+    checkOptions('delete', options);
     const quorum = chosen(undefined, replicasOf('w', options));
     return (await this.#change('quoin.delete', [toBuffer(key), ANY], options, quorum)) === 1;
   }
 
   async has(key: Bytes, options?: HasOptions): Promise<boolean> {
+    checkOptions('has', options);
     const quorum = chosen(replicasOf('r', options), undefined);
     return (await this.#call('exists', [toBuffer(key)], options, quorum)) === 1;
   }
 
-  async increment(key: Bytes, by = 1, options?: ChangeOptions): Promise<number> {
+  async increment(key: Bytes, by = 1, options?: ExpiryOptions): Promise<number> {
+    checkOptions('increment', options);
     const increment = Buffer.from(String(incrementOf(by)));
-    return numberOf(await this.#change('incrby', [toBuffer(key), increment], options));
+    const ttlMs = ttlOf(options);
+    const args = [toBuffer(key), increment];
+    if (ttlMs === undefined) return numberOf(await this.#change('incrby', args, options));
+    return numberOf(await this.#change(INCREMENT_WITH_TTL, [...args, Buffer.from(String(ttlMs))], options));
   }
 
   async touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean> {
+    checkOptions('touch', options);
     const ttl = Buffer.from(String(ttlOf({ ttlMs })));
     if (ttlMs > 0) return (await this.#change('pexpire', [toBuffer(key), ttl], options)) === 1;
     // A key that never expires is not changed by the wish that it never does.
@@ -178,6 +189,7 @@ export class EmbeddedBucket extends BucketMethods {
   }
 
   async getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined> {
+    checkOptions('getAndDelete', options);
     const answered = await this.#change('getdel', [toBuffer(key)], options);
     return answered === null ? undefined : bytesOf(answered);
   }
@@ -206,6 +218,7 @@ export class EmbeddedBucket extends BucketMethods {
     value: Bytes,
     options?: ExpiryOptions,
   ): Promise<number | undefined> {
+    checkOptions('set', options);
     const condition = Buffer.from(String(expectedOf(expected)));
     try {
       return numberOf(await this.#put(key, value, options, condition));
@@ -222,7 +235,7 @@ export class EmbeddedBucket extends BucketMethods {
     let cursor: Buffer = BEGIN;
     do {
       const [next, keys] = listOf(await this.#call('quoin.list', [cursor, prefix, limit], options));
-      for (const key of listOf(keys)) yield bytesOf(key);
+      for (const key of untilAborted(listOf(keys), options.signal)) yield bytesOf(key);
       cursor = bytesOf(next);
     } while (!cursor.equals(BEGIN));
   }
@@ -237,7 +250,7 @@ export class EmbeddedBucket extends BucketMethods {
       const args = rangeArguments({ token: 0, range, isReverse, limit, withValues: !keysOnly });
       const answer = rangeAnswerOf(await this.#call('quoin.range', args, options));
       invariant(answer !== undefined, 'the node did not answer with entries');
-      for (const { key, value = NOTHING, version } of answer.entries)
+      for (const { key, value = NOTHING, version } of untilAborted(answer.entries, options?.signal))
         yield { key: key.toString('utf8'), keyBytes: key, value, version };
       left -= answer.entries.length;
       if (answer.next === undefined || left === 0) return;

@@ -206,8 +206,8 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     return this.#nearCaches.handleOf(bucket, options);
   }
 
-  publish(channel: string, message: Bytes): Promise<number> {
-    return this.#channels.publish(channel, message);
+  publish(channel: string, message: Bytes, options?: CallOptions): Promise<number> {
+    return this.#channels.publish(channel, message, options);
   }
 
   subscribe(channel: string, options?: SubscribeOptions): Subscription {

@@ -46,13 +46,15 @@ export const READ_COLLECTION = 'read-collection';
 export const WRITE_COLLECTION = 'write-collection';
 /** Stands for a command: waits until a blocking one would get something (milliseconds, name of that command, its arguments). */
 export const AWAIT_TURN = 'await-turn';
+/** Stands for a command: an increment that gives a new key a time to live (key, increment, milliseconds). */
+export const INCREMENT_WITH_TTL = 'increment-with-ttl';
 
 /** What a bucket handle asks for, commands of the store and those that stand for one; a call has their index in this list. */
 export const COMMANDS = [
   ...(['quoin.get', 'quoin.put', 'quoin.delete', 'quoin.list', 'quoin.range', 'quoin.exec'] as const),
   ...(['exists', 'getdel', 'incrby', 'persist', 'pexpire'] as const),
   ...([WATCH, TAKE_PLACE, LEAVE_PLACE, FENCED, CHANGED] as const),
-  ...([READ_COLLECTION, WRITE_COLLECTION, AWAIT_TURN] as const),
+  ...([READ_COLLECTION, WRITE_COLLECTION, AWAIT_TURN, INCREMENT_WITH_TTL] as const),
 ];
 export type CommandName = (typeof COMMANDS)[number];
 

@@ -312,6 +312,28 @@ describe.each(WAYS)('collections over %s', (way) => {
     await expect(bucket.list('key').push('a', { token })).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   });
 
+  test('an increment gives its time to live to a new counter only', async () => {
+    const expiry = async (key: string) => (await bucket.getEntry(key))?.expiresAt?.getTime();
+    const hour = { ttlMs: 3_600_000 };
+    expect(await bucket.increment('key', 2, hour)).toBe(2);
+    const expiresAtMs = store.machine.nowMs + hour.ttlMs;
+    store.machine.nowMs += 1000;
+    expect([await bucket.increment('key', 3, hour), await expiry('key')]).toEqual([5, expiresAtMs]);
+    store.machine.nowMs = expiresAtMs + 1;
+    expect(await bucket.increment('key', 1, hour)).toBe(1);
+    await bucket.set('key', 'text');
+    await expect(bucket.increment('key', 1, hour)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+    expect([await bucket.getText('key'), await expiry('key')]).toEqual(['text', undefined]);
+    await expect(open.bucket('eventual').increment('key', 1, hour)).rejects.toMatchObject({
+      code: 'READ_MODIFY_WRITE',
+    });
+    const together = open.bucket('together');
+    const count = (token: number) => together.increment('counter', 1, { ...hour, token });
+    const lost = await together.lock('counting', async ({ token }) => (await count(token)) && token);
+    await expect(count(lost)).rejects.toMatchObject({ code: 'LOCK_LOST' });
+    expect(await together.getText('counter')).toBe('1');
+  });
+
   test('an aborted signal ends a call before anything is sent', async () => {
     const reason = new Error('enough');
     for (const use of Object.values(usesOf(bucket, 'key', { signal: AbortSignal.abort(reason) })).flat())

@@ -3,7 +3,7 @@ import { EventEmitter, once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import type { LogFields, Logger } from '../../src/base/logger.js';
 import { EmbeddedNode, type EmbeddedNodeOptions, type NodeThread } from '../../src/embed/embedded-node.js';
@@ -325,4 +325,23 @@ describe('the log of an embedded node', () => {
     newNode();
     expect(thread.start?.logLevel).toBe('silent');
   });
+});
+
+test('calls reach the node while the timers are fake', async () => {
+  const node = newNode();
+  vi.useFakeTimers();
+  try {
+    const sent = new Promise<void>((resolve) => {
+      thread.postMessage = (message) => {
+        thread.messages.push(message);
+        resolve();
+      };
+    });
+    const version = node.bucket().set('key', 'value');
+    await sent;
+    thread.answer(1);
+    expect(await version).toBe(1);
+  } finally {
+    vi.useRealTimers();
+  }
 });

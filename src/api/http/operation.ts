@@ -16,7 +16,9 @@ import { quoinGet } from '../../store/commands/quoin-get.js';
 import { quoinPut } from '../../store/commands/quoin-put.js';
 import { quoinVersion } from '../../store/commands/quoin-version.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
+import type { QueuedCommand } from '../../store/transaction.js';
 import type { BucketDescription } from '../../store/types.js';
+import { createCounter } from '../expiring-counter.js';
 import {
   checkKey,
   checkValue,
@@ -54,6 +56,8 @@ export interface Operation {
     readonly definition: CommandDefinition;
     readonly args: readonly Buffer[];
   };
+  /** Runs before `command`, and has no result of its own. */
+  readonly preparation: QueuedCommand | undefined;
   /** Version that the key must have; 0: it must be absent. */
   readonly version: number | undefined;
 }
@@ -129,7 +133,7 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
       Buffer.isBuffer(reply) ? { found: true, value: jsonBytes(reply) } : { found: false },
   },
   increment: {
-    fields: ['by', 'ifAbsent', 'ifVersion'],
+    fields: ['by', 'ttl', 'ifAbsent', 'ifVersion'],
     right: 'incrby',
     commandOf({ fields: { by = 1 }, place }) {
       if (!Number.isSafeInteger(by)) throw wrong(`${place}.by`, 'must be a whole number');
@@ -192,7 +196,11 @@ export function parseOperation(
   const refusal = definition.validate?.(args);
   if (refusal !== undefined) throw wrong(place, errorOfReply(refusal).message);
   const command = { bucketId: bucket.id, definition, args };
-  return { kind, key, command, version: conditionOf(fields, place) };
+  const isExpiring = definition === incrby && fields.ttl !== undefined;
+  const preparation = isExpiring ? createCounter(bucket, key, ttlOf({ place, fields, gateway })) : undefined;
+  const wrongTtl = preparation?.definition.validate?.(preparation.args);
+  if (wrongTtl !== undefined) throw wrong(place, errorOfReply(wrongTtl).message);
+  return { kind, key, command, preparation, version: conditionOf(fields, place) };
 }
 
 /** Throws the error in a reply. */

@@ -134,6 +134,7 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
         op: { const: 'increment' },
         key: named('Bytes'),
         'by?': { type: 'integer' },
+        'ttl?': DURATION,
         'ifAbsent?': FLAG,
         'ifVersion?': VERSION,
       }),

@@ -55,6 +55,7 @@ export class CollectionKey {
 
   /** A write that answers with a count. Without words nothing is sent, and the count is 0. */
   async writeMany(name: string, words: readonly Word[], options: ChangeOptions | undefined): Promise<number> {
+    options?.signal?.throwIfAborted();
     return words.length === 0 ? 0 : integerIn(await this.write(name, words, options));
   }
 
@@ -65,7 +66,8 @@ export class CollectionKey {
     options: ChangeOptions | undefined,
   ): Promise<PlainReply> {
     const ready = isReady(words) ? words : await Promise.all(words.map(async (word) => await word));
-    checkOptions(options);
+    // A loop has checked its options before its first page.
+    if (command.isBulky !== true) checkOptions(command.name, options);
     return await this.#bucket.runCommand({ ...command, key: this.bytes, args: argsOf(ready) }, options);
   }
 
@@ -115,6 +117,7 @@ export class CollectionKey {
     options: PageOptions | undefined,
     ...more: readonly string[]
   ): AsyncIterable<readonly PlainReply[]> {
+    checkOptions('a loop over a hash, list or set', options);
     const count = String(checkPageSize(options?.pageSize));
     let cursor: Buffer = FIRST_CURSOR;
     do {

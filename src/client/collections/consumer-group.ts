@@ -59,6 +59,7 @@ export class BucketConsumerGroup<Value> implements ConsumerGroup<Value> {
 
   async acknowledgeMany(ids: Iterable<string>, options?: ChangeOptions): Promise<number> {
     const words = arrayOf(ids).map((id) => idWord('an id', id));
+    options?.signal?.throwIfAborted();
     return words.length === 0 ? 0 : integerIn(await this.#key.write('XACK', [this.#name, ...words], options));
   }
 

@@ -1,6 +1,7 @@
 /** A hash of a bucket. Its methods are described in `types.ts`. */
 import { incrementOf, ttlOf } from '../arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { untilAborted } from '../signals.js';
 import type { StandardSchema } from '../standard-schema.js';
 import { BYTES, type Codec, JsonCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
@@ -32,6 +33,7 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
 
   async getMany(fields: Iterable<Bytes>, options?: CallOptions): Promise<(Value | undefined)[]> {
     const words = arrayOf(fields).map(ownBytes);
+    options?.signal?.throwIfAborted();
     const replies = words.length === 0 ? [] : itemsIn(await this.#key.read('HMGET', words, options));
     const values: (Value | undefined)[] = [];
     for (const reply of replies) values.push(reply === null ? undefined : await this.#codec.decode(reply));
@@ -83,7 +85,8 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
   }
 
   async *keys(options?: PageOptions): AsyncIterable<string> {
-    for await (const page of this.#key.scan('HSCAN', options, 'NOVALUES')) yield* page.map(textIn);
+    for await (const page of this.#key.scan('HSCAN', options, 'NOVALUES'))
+      yield* untilAborted(page.map(textIn), options?.signal);
   }
 
   async *values(options?: PageOptions): AsyncIterable<Value> {
@@ -92,7 +95,8 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
 
   async *entries(options?: PageOptions): AsyncGenerator<[field: string, value: Value]> {
     for await (const page of this.#key.scan('HSCAN', options))
-      for (const [field, value] of pairsIn(page)) yield [textIn(field), await this.#codec.decode(value)];
+      for (const [field, value] of untilAborted(pairsIn(page), options?.signal))
+        yield [textIn(field), await this.#codec.decode(value)];
   }
 
   [Symbol.asyncIterator](): AsyncIterator<[field: string, value: Value]> {

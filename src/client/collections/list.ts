@@ -1,12 +1,13 @@
 /** A list of a bucket. Its methods are described in `types.ts`. */
 import { checkPageSize } from '../arguments.js';
 import type { Bytes, CallOptions, ChangeOptions } from '../bucket.js';
+import { untilAborted } from '../signals.js';
 import type { StandardSchema } from '../standard-schema.js';
 import { BYTES, type Codec, decodeAll, JsonCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { integerIn, itemsIn } from './command.js';
 import type { ListHandle, PageOptions, TakeOptions } from './types.js';
-import { arrayOf, integerWord, sliceWords } from './words.js';
+import { arrayOf, checkOptions, integerWord, sliceWords } from './words.js';
 
 export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   readonly #key: CollectionKey;
@@ -91,10 +92,11 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   }
 
   async *values(options?: PageOptions): AsyncGenerator<Value> {
+    checkOptions('a loop over a hash, list or set', options);
     const pageSize = checkPageSize(options?.pageSize);
     for (let start = 0; ; start += pageSize) {
       const page = itemsIn(await this.#key.readBulk('LRANGE', sliceWords(start, start + pageSize), options));
-      for (const reply of page) yield await this.#codec.decode(reply);
+      for (const reply of untilAborted(page, options?.signal)) yield await this.#codec.decode(reply);
       if (page.length < pageSize) return;
     }
   }

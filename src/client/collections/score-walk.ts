@@ -6,10 +6,11 @@
  */
 import type { PlainReply } from '../../base/plain-reply.js';
 import { checkLimit, checkPageSize } from '../arguments.js';
+import { untilAborted } from '../signals.js';
 import type { CollectionKey } from './collection-key.js';
 import { floatIn, pairsIn } from './command.js';
 import type { RangeOptions, ScoredMember, ScoreRange } from './types.js';
-import { floatWord } from './words.js';
+import { checkOptions, floatWord } from './words.js';
 
 type Scored = ScoredMember<Buffer>;
 
@@ -38,13 +39,14 @@ export class ScoreWalk {
   }
 
   async *members(): AsyncIterable<Scored> {
+    checkOptions('a loop over a sorted set', this.#options);
     const pageSize = checkPageSize(this.#options.pageSize);
     let left = checkLimit(this.#options.limit);
     while (left > 0) {
       const count = Math.min(left, pageSize) + (this.#last === undefined ? 0 : 1);
       const page = await this.#pageWithoutGap(count);
       const fresh = page.filter((one) => this.#isNew(one)).slice(0, left);
-      yield* fresh;
+      yield* untilAborted(fresh, this.#options.signal);
       if (page.length < count) return;
       left -= fresh.length;
       const { score } = page.at(-1)!;

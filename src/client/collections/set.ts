@@ -1,5 +1,6 @@
 /** A set of a bucket. Its methods are described in `types.ts`. */
 import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { untilAborted } from '../signals.js';
 import { BYTES, type PlainCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { integerIn, itemsIn } from './command.js';
@@ -54,7 +55,7 @@ export class BucketSet<Value> implements SetHandle<Value, Bytes> {
 
   async *values(options?: PageOptions): AsyncGenerator<Value> {
     for await (const page of this.#key.scan('SSCAN', options))
-      for (const reply of page) yield this.#codec.decode(reply);
+      for (const reply of untilAborted(page, options?.signal)) yield this.#codec.decode(reply);
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Value> {

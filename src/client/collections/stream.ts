@@ -3,6 +3,7 @@ import { QuoinError } from '../../base/errors.js';
 import type { PlainReply } from '../../base/plain-reply.js';
 import { checkLimit, checkPageSize } from '../arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { untilAborted } from '../signals.js';
 import type { StandardSchema } from '../standard-schema.js';
 import { BYTES, type Codec, JsonCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
@@ -20,7 +21,7 @@ import type {
 } from './stream-types.js';
 import type { RangeOptions } from './types.js';
 import { pauseAfter } from './waiting.js';
-import { arrayOf, FIRST_ID, idWord, integerWord } from './words.js';
+import { arrayOf, checkOptions, FIRST_ID, idWord, integerWord } from './words.js';
 
 export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   readonly #key: CollectionKey;
@@ -80,6 +81,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   async *entries(options: IdRange & RangeOptions = {}): AsyncGenerator<StreamEntry<Value>> {
+    checkOptions('a loop over a stream', options);
     const { from, to, reverse = false } = options;
     const first = from === undefined ? '-' : idWord('from', from);
     const last = to === undefined ? '+' : `(${idWord('to', to)}`;
@@ -88,7 +90,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
     for (let left = checkLimit(options.limit); left > 0; left -= pageSize) {
       const words = [start, reverse ? first : last, 'COUNT', String(Math.min(left, pageSize))];
       const page = itemsIn(await this.#key.readBulk(reverse ? 'XREVRANGE' : 'XRANGE', words, options));
-      for (const reply of page) {
+      for (const reply of untilAborted(page, options.signal)) {
         const entry = await entryIn(reply, this.#codec);
         start = `(${entry.id}`;
         yield entry;
@@ -98,11 +100,12 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   async *follow(options: FollowOptions = {}): AsyncIterable<StreamEntry<Value>> {
+    checkOptions('follow', options);
     const pageSize = checkPageSize(options.pageSize);
     let after = idWord('after', options.after ?? FIRST_ID);
     for (;;) {
       const page = await this.#pageAfter(after, pageSize, options);
-      for (const reply of page) {
+      for (const reply of untilAborted(page, options.signal)) {
         const entry = await entryIn(reply, this.#codec);
         after = entry.id;
         yield entry;

@@ -10,7 +10,7 @@ type StreamOptions = AddOptions & TrimOptions & IdRange & FollowOptions & ClaimO
 export const FIRST_ID = '0-0';
 const ID = /^\d{1,20}(-\d{1,20})?$/;
 
-/** The options of all methods together: an application may hand the same object to several of them. */
+/** The options of all methods together. */
 const OPTIONS = new KnownOptions<TakeOptions & RangeOptions & ScoreRange & StreamOptions>('a collection', {
   signal: true,
   token: true,
@@ -29,15 +29,43 @@ const OPTIONS = new KnownOptions<TakeOptions & RangeOptions & ScoreRange & Strea
   minIdleMs: true,
 });
 
-/** Refuses a further value in the place of the options, as in `list.push('a', 'b')`, which would be dropped in silence. */
-export function checkOptions(options: unknown): void {
+/** A held lock, `{ signal, token }`, may be passed to every call. */
+const OF_CALL = ['signal', 'token'];
+const OF_POP = [...OF_CALL, 'waitMs'];
+const OF_SCORES = [...OF_CALL, 'min', 'max'];
+const OF_PAGES = [...OF_CALL, 'pageSize'];
+
+/** The options of each loop, and of the methods that run each command. Any other method has `OF_CALL`. */
+const METHOD_OPTIONS: Readonly<Record<string, readonly string[]>> = {
+  'a loop over a hash, list or set': OF_PAGES,
+  'a loop over a sorted set': [...OF_PAGES, 'min', 'max', 'reverse', 'limit'],
+  'a loop over a stream': [...OF_PAGES, 'from', 'to', 'reverse', 'limit'],
+  follow: [...OF_PAGES, 'after'],
+  LPOP: OF_POP,
+  RPOP: OF_POP,
+  ZPOPMIN: OF_POP,
+  ZPOPMAX: OF_POP,
+  ZCOUNT: OF_SCORES,
+  ZREMRANGEBYSCORE: OF_SCORES,
+  ZRANK: [...OF_CALL, 'reverse'],
+  ZREVRANK: [...OF_CALL, 'reverse'],
+  ZRANGE: [...OF_CALL, 'reverse'],
+  XADD: [...OF_CALL, 'id', 'maxLength'],
+  XTRIM: [...OF_CALL, 'maxLength', 'minId'],
+  XGROUP: [...OF_CALL, 'after'],
+  XREADGROUP: [...OF_POP, 'limit'],
+  XAUTOCLAIM: [...OF_CALL, 'minIdleMs', 'limit'],
+};
+
+/** Warns of options that the method ignores. Refuses a further value in the place of the options, as in `list.push('a', 'b')`, which would be dropped in silence. */
+export function checkOptions(method: string, options: unknown): void {
   if (options === undefined || options === null) return;
   if (typeof options !== 'object' || Symbol.iterator in options)
     throw new QuoinError(
       'WRONG_ARGUMENTS',
       'the last argument must be an object with options; methods whose name ends in Many take several elements',
     );
-  OPTIONS.check(options);
+  OPTIONS.checkFor(method, METHOD_OPTIONS[method] ?? OF_CALL, options);
 }
 
 /** The argument of a method for many elements. A text is iterable, too, but hardly meant as its letters. */

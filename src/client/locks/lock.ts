@@ -61,6 +61,7 @@ class Waiting {
       }
     } catch (error) {
       if (this.#token !== 0) this.#places.leavePlace(this.#name, this.#token).catch(() => undefined);
+      signal.throwIfAborted();
       throw error;
     }
   }
@@ -115,7 +116,7 @@ export async function withLock<Result>(
   work: Work<Result>,
   options: LockOptions | undefined,
 ): Promise<Result> {
-  const choice = lockChoiceOf(options);
+  const choice = lockChoiceOf('lock', options);
   return await workUnder(await new Waiting(places, ownBytes(name), choice).end(), work, choice.signal);
 }
 
@@ -126,7 +127,7 @@ export async function elect<Result>(
   options: ElectionOptions | undefined,
 ): Promise<Result> {
   const own = ownBytes(name);
-  const choice = lockChoiceOf(options);
+  const choice = lockChoiceOf('elect', options);
   const { signal } = choice;
   for (;;) {
     let lease: Lease;

@@ -67,10 +67,11 @@ export interface LockChoice {
 }
 
 const OPTIONS = new KnownOptions<LockOptions>('a lock', { ttlMs: true, waitMs: true, signal: true });
+const METHOD_OPTIONS = { lock: ['ttlMs', 'waitMs', 'signal'], elect: ['ttlMs', 'signal'] };
 
 /** Throws WRONG_ARGUMENTS. */
-export function lockChoiceOf(options: LockOptions = {}): LockChoice {
-  OPTIONS.check(options);
+export function lockChoiceOf(method: keyof typeof METHOD_OPTIONS, options: LockOptions = {}): LockChoice {
+  OPTIONS.checkFor(method, METHOD_OPTIONS[method], options);
   const { ttlMs = DEFAULT_TTL_MS, waitMs = Number.POSITIVE_INFINITY } = options;
   if (!(Number.isInteger(ttlMs) && ttlMs >= SHORTEST_TTL_MS && ttlMs <= LONGEST_TTL_MS))
     throw new QuoinError(

@@ -8,7 +8,7 @@
 import { asError, QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket.js';
 import { KnownOptions } from '../known-options.js';
-import { pause } from '../signals.js';
+import { linkSignals, pause } from '../signals.js';
 import { mayPass } from './lease.js';
 import { withLock } from './lock.js';
 import type { LockPlaces } from './lock-places.js';
@@ -60,9 +60,9 @@ export class Schedule implements ScheduledJob {
     this.#times = new Times(times, timeZone);
     this.#job = job;
     this.#options = options;
-    const { signal: stopping } = this.#stopping;
-    this.#signal = signal === undefined ? stopping : AbortSignal.any([signal, stopping]);
-    this.#ended = this.#run();
+    this.#signal = this.#stopping.signal;
+    const unlink = linkSignals(this.#stopping, [signal]);
+    this.#ended = this.#run().finally(unlink);
   }
 
   get next(): Date | undefined {

@@ -1,6 +1,6 @@
 /** A bucket whose reads are answered from memory while the cluster says that nothing has changed. */
 import type { PlainReply } from '../../base/plain-reply.js';
-import { stalenessOf } from '../arguments.js';
+import { checkOptions, stalenessOf } from '../arguments.js';
 import {
   type Bytes,
   type ChangeOptions,
@@ -24,6 +24,7 @@ import type { Work } from '../locks/lock.js';
 import type { LockPlace, LockPlaces, PlaceWish } from '../locks/lock-places.js';
 import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../locks/options.js';
 import type { Job } from '../locks/schedule.js';
+import { unlessAborted } from '../signals.js';
 import { runTransaction, type TransactionalBucket, type TransactionStep } from '../transaction.js';
 import type { NearEntry } from './entries.js';
 import type { NearCacheFollower } from './follower.js';
@@ -87,6 +88,7 @@ export class NearBucket extends BucketMethods {
   }
 
   async getEntry(key: Bytes, options: ReadOptions = {}): Promise<Entry | undefined> {
+    checkOptions('get', options);
     const { r, signal } = options;
     // The node refuses it, and says why.
     if (r !== undefined) return await this.#source.getEntry(key, options);
@@ -96,7 +98,8 @@ export class NearBucket extends BucketMethods {
     const found = this.#cache.find(name, maxStalenessMs);
     if (found === undefined) {
       const own = ownBytes(key);
-      await this.#follower.follow();
+      const following = this.#follower.follow();
+      await (signal === undefined ? following : unlessAborted(following, signal));
       return await this.#cache.read(name, () => this.#source.getEntry(own, { signal }));
     }
     const { value, version, expiresAt } = found;
@@ -125,7 +128,7 @@ export class NearBucket extends BucketMethods {
     return this.#write(key, () => this.#source.compareAndSet(key, expected, value, options));
   }
 
-  increment(key: Bytes, by?: number, options?: ChangeOptions): Promise<number> {
+  increment(key: Bytes, by?: number, options?: ExpiryOptions): Promise<number> {
     return this.#write(key, () => this.#source.increment(key, by, options));
   }
 

@@ -121,7 +121,9 @@ export const runOperations: Route = {
     const watched: WatchedKey[] = [];
     for (const { key, version } of operations)
       if (version !== undefined) watched.push({ bucketId: bucket.id, key, version });
-    const commands = operations.map((operation) => operation.command);
+    const commands = operations.flatMap(({ preparation, command }) =>
+      preparation ? [preparation, command] : command,
+    );
     const args = encodeTransaction(first.key, watched, commands, token);
     const reply = await submit(gateway, 'quoin.exec', bucket, args, { session });
     if (reply instanceof NullArray) {
@@ -132,7 +134,8 @@ export const runOperations: Route = {
       );
     }
     const replies: readonly Reply[] | undefined = Array.isArray(reply) ? reply : undefined;
-    if (replies?.length !== operations.length) throw unexpectedReply('quoin.exec');
-    return { results: operations.map((operation, index) => resultOf(operation, replies[index])) };
+    if (replies?.length !== commands.length) throw unexpectedReply('quoin.exec');
+    const byCommand = new Map(commands.map((command, index) => [command, replies[index]]));
+    return { results: operations.map((operation) => resultOf(operation, byCommand.get(operation.command))) };
   },
 };

@@ -2,7 +2,7 @@
  * Some of Redis's commands on one key, for a key of any bucket and with the stamp of a write:
  *
  *   QUOIN.HAS bucket key [R replicas]                -> 1, or 0 when there is no such key (EXISTS)
- *   QUOIN.INCREMENT bucket key increment [TOKEN token] [STAMP ...] -> the sum (INCRBY)
+ *   QUOIN.INCREMENT bucket key increment [TTL ms] [TOKEN token] [STAMP ...] -> the sum (INCRBY); TTL is for a new key
  *   QUOIN.TAKE bucket key [TOKEN token] [STAMP ...]                -> the value that is removed, or nil (GETDEL)
  *   QUOIN.TOUCH bucket key milliseconds [TOKEN token] [STAMP ...]  -> 1 when the expiry was set, else 0 (PEXPIRE; 0 ms: PERSIST)
  */
@@ -12,13 +12,19 @@ import { getdel } from '../../../store/commands/getdel.js';
 import { incrby } from '../../../store/commands/incrby.js';
 import { persist } from '../../../store/commands/persist.js';
 import { pexpire } from '../../../store/commands/pexpire.js';
-import { CallOptions, submitCall } from '../bucket-call.js';
+import { quoinExec } from '../../../store/commands/quoin-exec.js';
+import { ErrorReply } from '../../../store/reply.js';
+import { encodeExpiringIncrement, findSum } from '../../expiring-counter.js';
+import { CallOptions, findBucket, submitCall } from '../bucket-call.js';
 import type { ConnectionCommand } from '../connection-command.js';
+import type { ReplyTransform } from '../transaction.js';
 import { KEY_BEHIND_BUCKET, READ_OPTIONS } from './quoin-read.js';
 
 export const WRITE_OPTIONS: ReadonlySet<string> = new Set(['token', 'stamp']);
 const STAMP = '[TOKEN token] [STAMP session sequence acknowledged-below version]';
 const NEVER = '0';
+const INCREMENT_OPTIONS: ReadonlySet<string> = new Set([...WRITE_OPTIONS, 'ttl']);
+const SUM: ReplyTransform = { transform: findSum };
 
 /** `argumentCount`: words behind the key that are no options. */
 function onKey(
@@ -27,6 +33,7 @@ function onKey(
   argumentCount: 0 | 1,
 ): ConnectionCommand {
   const optionsFrom = 2 + argumentCount;
+  const writeOptions = definition === incrby ? INCREMENT_OPTIONS : WRITE_OPTIONS;
   return {
     ...KEY_BEHIND_BUCKET,
     ...traits,
@@ -38,11 +45,20 @@ function onKey(
     inTransaction: 'refused',
     run(client, words, server) {
       const options = new CallOptions();
-      const wrong = options.read(words, optionsFrom, definition.isWrite ? WRITE_OPTIONS : READ_OPTIONS);
+      const wrong = options.read(words, optionsFrom, definition.isWrite ? writeOptions : READ_OPTIONS);
       if (wrong !== undefined) return wrong;
       const [key, argument] = words.slice(1, optionsFrom) as [Buffer, Buffer?];
       const removesExpiry = definition === pexpire && argument?.toString('latin1') === NEVER;
       const args = argument === undefined || removesExpiry ? [key] : [key, argument];
+      if (options.ttl !== undefined) {
+        const bucket = findBucket(words[0], server);
+        if (bucket instanceof ErrorReply) return bucket;
+        const transaction = encodeExpiringIncrement(bucket, args, options.ttl, options.token);
+        if (transaction instanceof ErrorReply) return transaction;
+        // The transaction carries the token.
+        options.token = undefined;
+        return submitCall(client, server, quoinExec, words, transaction, options, SUM);
+      }
       const command = removesExpiry ? persist : definition;
       return submitCall(client, server, command, words, args, options, undefined);
     },
@@ -63,7 +79,7 @@ export const quoinIncrement = onKey(
   {
     name: 'quoin.increment',
     summary: 'Adds a number to the integer value of a key of any bucket.',
-    syntax: `bucket key increment ${STAMP}`,
+    syntax: `bucket key increment [TTL milliseconds] ${STAMP}`,
   },
   incrby,
   1,
