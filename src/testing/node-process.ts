@@ -1,5 +1,8 @@
 /** One test node from its start to its kill: the real node, its Redis server and its host for embedded calls, over a test `Env`. */
+import { connect, type Socket } from 'node:net';
+import type { HttpServer } from '../api/http/server.js';
 import { RespServer } from '../api/resp/server.js';
+import { splitAddress } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
 import { CallHost } from '../embed/call-host.js';
 import type { FromWorker } from '../embed/protocol.js';
@@ -36,6 +39,8 @@ export class NodeProcess {
   readonly resp: RespServer;
   readonly calls: CallHost;
   readonly #start: ProcessStart;
+  readonly #httpSockets = new Set<Socket>();
+  #http: Promise<HttpServer> | undefined;
 
   static async start(start: ProcessStart): Promise<NodeProcess> {
     const { configuration, post } = start;
@@ -74,7 +79,24 @@ export class NodeProcess {
     return node.state().phase === 'serving' && node.obstacles().every(({ isCovered }) => isCovered === true);
   }
 
+  /** Serves a connection of `quoin/client`. The HTTP server is loaded for the first one, because most tests have none. */
+  async serveHttp(socket: Socket): Promise<void> {
+    this.#httpSockets.add(socket);
+    socket.once('close', () => this.#httpSockets.delete(socket));
+    const { node, resp } = this;
+    const options = { node, address: '127.0.0.1:0', access: resp.state.access };
+    this.#http ??= import('../api/http/index.js').then(({ startHttpServer }) => startHttpServer(options));
+    const { address } = await this.#http;
+    if (socket.destroyed) return;
+    const server = connect({ ...splitAddress(address), noDelay: true });
+    server.on('error', () => socket.destroy());
+    socket.once('close', () => server.destroy());
+    socket.pipe(server).pipe(socket);
+  }
+
   kill(): void {
+    for (const socket of this.#httpSockets) socket.destroy();
+    this.#http?.then((server) => server.close()).catch(() => undefined);
     this.clock.kill();
     this.#start.network.detach(this.#start.configuration.listen.grpc);
     for (const { link } of this.resp.state.sessions.values()) link.destroy();

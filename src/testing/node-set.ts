@@ -5,9 +5,11 @@
 import { setTimeout as delay, setImmediate as nextIteration } from 'node:timers/promises';
 import { invariant, QuoinError } from '../base/errors.js';
 import { placesOf } from '../base/key-places.js';
+import type { BucketSpecification } from '../cluster/map.js';
 import type { FromWorker } from '../embed/protocol.js';
 import { describeObstacles } from '../replication/obstacle.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
+import { ensureBucket } from '../server/ensure-bucket.js';
 import { DiskImage } from './env/disk.js';
 import { MemoryNetwork } from './env/network.js';
 import { StoreImage } from './env/store.js';
@@ -99,6 +101,13 @@ export class NodeSet {
     await this.#untilReady();
   }
 
+  async createBucket(id: string, wanted: BucketSpecification): Promise<void> {
+    const process = this.find(id);
+    if (process === undefined) throw new QuoinError('CLOSED', `node ${id} does not run`);
+    await ensureBucket(process.node, wanted);
+    await this.#untilReady(({ node }) => node.bucketByName(wanted.name) !== undefined);
+  }
+
   /** Returns the node that leads the first keys of the bucket `default`. */
   async leader(): Promise<string> {
     await this.#untilReady();
@@ -150,10 +159,11 @@ export class NodeSet {
   }
 
   /** Resolves when the connected nodes answer requests, and at once when they are too few for that. */
-  async #untilReady(): Promise<void> {
+  async #untilReady(condition = (_: NodeProcess): boolean => true): Promise<void> {
     const deadlineMs = performance.now() + READY_TIMEOUT_MS;
     const isReady = (): boolean =>
-      this.#connected.every((process) => process.isReady) && this.#findLeader() !== undefined;
+      this.#connected.every((process) => process.isReady && condition(process)) &&
+      this.#findLeader() !== undefined;
     while (this.#hasMajority && !isReady()) {
       if (performance.now() > deadlineMs) {
         const reasons = this.#connected.map(

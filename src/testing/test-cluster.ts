@@ -6,9 +6,11 @@
 import { QuoinError } from '../base/errors.js';
 import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../base/eventual-version.js';
 import { checkBucketName } from '../client/arguments.js';
-import type { Bucket, Bytes } from '../client/bucket.js';
+import type { Bucket, Bytes, CallOptions } from '../client/bucket.js';
+import { type BucketOptions, toPolicyJson } from '../client/create-bucket.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
+import { unlessAborted } from '../client/signals.js';
 import type { SubscribeOptions, Subscription } from '../client/subscription.js';
 import { Generation } from './generation.js';
 import type { TestPorts } from './protocol.js';
@@ -52,8 +54,19 @@ export class RunningTestCluster implements TestCluster {
     return this.#bucket(undefined, name, options);
   }
 
-  publish(channel: string, message: Bytes): Promise<number> {
-    return this.#generation.channels.publish(channel, message);
+  async createBucket(policy: BucketOptions, { signal }: CallOptions = {}): Promise<Bucket> {
+    const plain = toPolicyJson(policy);
+    // A node that is killed would never answer, so no fault takes effect in between.
+    const creating = this.#inOrder(async () => {
+      signal?.throwIfAborted();
+      await this.#thread.order({ kind: 'create-bucket', node: this.#generation.node().id, policy: plain });
+    });
+    await (signal === undefined ? creating : unlessAborted(creating, signal));
+    return this.bucket(policy.name);
+  }
+
+  publish(channel: string, message: Bytes, options?: CallOptions): Promise<number> {
+    return this.#generation.channels.publish(channel, message, options);
   }
 
   subscribe(channel: string, options?: SubscribeOptions): Subscription {

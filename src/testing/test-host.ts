@@ -1,12 +1,12 @@
 /** The nodes' side of a test store: owns the ports and the clients' connections, and carries out the test's orders. */
 import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { setTimeout as delay, setImmediate as nextIteration } from 'node:timers/promises';
 import { SOCKET_OPTIONS } from '../api/resp/server.js';
 import { REDIS_DATABASES } from '../base/databases.js';
 import type { Packet } from '../embed/packet.js';
 import type { FromWorker } from '../embed/protocol.js';
-import { checkConfiguration } from '../server/configuration/index.js';
+import { checkConfiguration, parseWantedBucket } from '../server/configuration/index.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
 import { NodeSet } from './node-set.js';
 import type { Order, OrderResult, TestPorts, TestStart } from './protocol.js';
@@ -18,6 +18,7 @@ const MAX_DRAIN_CHECKS = 200;
 function configure(
   { origin, ids, buckets, preset, logLevel }: TestStart,
   { byNode }: TestPorts,
+  httpPorts: readonly number[],
 ): NodeConfiguration[] {
   // No socket is opened for these: the nodes' network is in memory.
   const peers = ids.map((_, index) => `127.0.0.1:${index + 1}`);
@@ -25,7 +26,11 @@ function configure(
     checkConfiguration(
       {
         node: { id, dataDir: `/${id}` },
-        listen: { resp: `127.0.0.1:${byNode[id]}`, http: '127.0.0.1:0', grpc: peers[index] },
+        listen: {
+          resp: `127.0.0.1:${byNode[id]}`,
+          http: `127.0.0.1:${httpPorts[index]}`,
+          grpc: peers[index],
+        },
         // Every node is in every group, so a majority of the nodes is a majority everywhere.
         cluster: {
           join: ids.length === 1 ? [] : peers,
@@ -39,6 +44,13 @@ function configure(
       origin,
     ),
   );
+}
+
+/** Opens a free port, which stays open until the thread ends. */
+async function listen(accept: (socket: Socket) => void): Promise<number> {
+  const server = createServer(SOCKET_OPTIONS, accept);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return (server.address() as AddressInfo).port;
 }
 
 export class TestHost {
@@ -88,6 +100,9 @@ export class TestHost {
         for (const relay of this.#relays)
           if (relay.nodeId === undefined && relay.isServedBy(order.node)) relay.close();
         break;
+      case 'create-bucket':
+        await nodes.createBucket(order.node, parseWantedBucket(order.policy));
+        break;
       case 'heal':
         await nodes.heal();
         break;
@@ -100,24 +115,32 @@ export class TestHost {
 
   async #open(): Promise<TestPorts> {
     const { ids } = this.#start;
-    const any = await this.#listen(undefined);
+    const any = await this.#listenForRedis(undefined);
     const byNode: Record<string, number> = {};
-    for (const id of ids) byNode[id] = ids.length === 1 ? any : await this.#listen(id);
-    this.#configurations = configure(this.#start, { any, byNode });
+    for (const id of ids) byNode[id] = ids.length === 1 ? any : await this.#listenForRedis(id);
+    const httpPorts = await Promise.all(ids.map((id) => this.#listenForHttp(id)));
+    this.#configurations = configure(this.#start, { any, byNode }, httpPorts);
     await this.#reset();
     return { any, byNode };
   }
 
-  /** The port stays open until the thread ends. */
-  async #listen(nodeId: string | undefined): Promise<number> {
-    const server = createServer(SOCKET_OPTIONS, (socket) => {
+  #listenForHttp(nodeId: string): Promise<number> {
+    return listen((socket) => {
+      // The error does not matter, because `close` follows.
+      socket.on('error', () => undefined);
+      const process = this.#nodes.find(nodeId);
+      if (process === undefined) socket.destroy();
+      else process.serveHttp(socket).catch(() => socket.destroy());
+    });
+  }
+
+  #listenForRedis(nodeId: string | undefined): Promise<number> {
+    return listen((socket) => {
       const relay = new RedisRelay(socket, nodeId);
       this.#relays.add(relay);
       socket.once('close', () => this.#relays.delete(relay));
       relay.attach(this.#nodes.find(nodeId));
     });
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    return (server.address() as AddressInfo).port;
   }
 
   async #reset(): Promise<void> {

@@ -2,7 +2,7 @@
 import type { Logger } from '../base/logger.js';
 import type { Bucket } from '../client/bucket.js';
 import type { Messaging } from '../client/channels.js';
-import type { BucketOptions } from '../client/create-bucket.js';
+import type { BucketCreator, BucketOptions } from '../client/create-bucket.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 
 export interface TestStoreOptions {
@@ -30,8 +30,8 @@ export interface TestClock {
   advance(durationMs: number): Promise<void>;
 }
 
-export interface TestStore extends Messaging {
-  /** `redis://127.0.0.1:PORT`, for Redis clients. It does not change until `stop`. */
+export interface TestStore extends Messaging, BucketCreator {
+  /** `redis://127.0.0.1:PORT`, for Redis clients and `quoin/client`. It does not change until `stop`. */
   readonly url: string;
   readonly clock: TestClock;
   /** Returns a handle on a bucket, which stays valid through resets. */

@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } 
 import { waitFor } from '../../bench/support/wait.js';
 import type { Bucket, HeldLock } from '../../src/index.js';
 import type { TestStore } from '../../src/testing/index.js';
+import { connect } from '../support/applications.js';
 import { createTestStore } from '../support/built-testing.js';
 
 const MINUTE_MS = 60_000;
@@ -145,11 +146,13 @@ describe('a reset of a test store', () => {
   it('removes keys, scripts, settings and the advance of the clock', async () => {
     await Promise.all(['default', 'quorum', 'sessions'].map((name) => store.bucket(name).set('key', 'a')));
     const sha = String(await redis.script('LOAD', 'return 1'));
+    await (await store.createBucket({ name: 'created' })).set('key', 'a');
     await redis.config('SET', 'notify-keyspace-events', 'KEA');
     await store.clock.advance(30 * DAY_MS);
     await store.reset();
     for (const name of ['default', 'quorum', 'sessions'])
       expect(await store.bucket(name).has('key')).toBe(false);
+    await expect(store.bucket('created').get('key')).rejects.toMatchObject({ code: 'UNKNOWN_BUCKET' });
     expect(await redis.script('EXISTS', sha)).toEqual([0]);
     expect(await redis.config('GET', 'notify-keyspace-events')).toEqual(['notify-keyspace-events', '']);
     const streamMs = Number((await redis.xadd('stream', '*', 'a', 'b'))?.split('-')[0]);
@@ -224,6 +227,53 @@ describe('a test store', () => {
     await redis.set('large', value);
     const read = await Promise.all([redis.getBuffer('large'), redis.getBuffer('large'), bucket.get('large')]);
     expect(read.map((bytes) => bytes?.equals(value))).toEqual([true, true, true]);
+  });
+
+  it('serves quoin/client, also after a reset', async () => {
+    const client = connect({ nodes: [store.url] });
+    const remote = client.bucket();
+    await remote.lock('lock', ({ token }) => remote.set('key', 'a', { token }));
+    expect(await bucket.getText('key')).toBe('a');
+    await store.reset();
+    expect(await remote.increment('key')).toBe(1);
+    client.close();
+  });
+
+  it('decodes the entries and changes of a JSON bucket, without the records of locks, jobs and computations', async () => {
+    const users = bucket.json<{ readonly age: number }>();
+    const changes = users.watch();
+    await changes.begun;
+    bucket.once('job', '0 0 29 2 *', () => undefined);
+    await bucket.lock('lock', async () => {
+      await users.getOrSet('user:ada', () => ({ age: 36 }));
+      await users.set('user:bob', { age: 7 });
+      const ages: number[] = [];
+      for await (const { value } of users.entries({ limit: 2 })) ages.push(value.age);
+      expect(ages).toEqual([36, 7]);
+    });
+    await bucket.delete('user:ada');
+    await bucket.set('user:bob', 'no JSON');
+    const results = await Promise.all([changes.next(), changes.next(), changes.next()]);
+    expect(results.map(({ value }) => value)).toMatchObject([
+      { type: 'put', key: 'user:ada', value: { age: 36 } },
+      { type: 'put', key: 'user:bob', value: { age: 7 } },
+      { type: 'delete', key: 'user:ada', value: undefined },
+    ]);
+    await expect(changes.next()).rejects.toMatchObject({ code: 'WRONG_TYPE' });
+  });
+
+  it('shows watchers the sum of a counter with a time to live', async () => {
+    const changes = bucket.watch();
+    await changes.begun;
+    await bucket.increment('hits', 5, { ttlMs: HOUR_MS });
+    expect(String((await changes.next()).value?.value)).toBe('5');
+    await store.clock.advance(HOUR_MS);
+    expect(await bucket.has('hits')).toBe(false);
+  });
+
+  it('rejects a message whose signal is aborted', async () => {
+    const reason = new Error('too late');
+    await expect(store.publish('news', 'a', { signal: AbortSignal.abort(reason) })).rejects.toBe(reason);
   });
 
   it('names a wrong option', async () => {
