@@ -23,9 +23,24 @@ export const FULL_DUMPS_LEVEL = 2;
 const CHECKSUM_BYTES = 8;
 const FOOTER_BYTES = 2 + CHECKSUM_BYTES;
 
-/** What level 1 reads. */
-const LEVEL_1_LATEST_VERSION = 12;
-const LEVEL_1_TYPES: ReadonlySet<number> = new Set([0, 1, 2, 4, 5, 11, 15, 16, 17, 18, 19, 20, 21]);
+/** The latest RDB version and the types that level 1 reads. They never change. */
+const LATEST_VERSION = 12;
+const FORM = {
+  string: 0,
+  list: 1,
+  set: 2,
+  hash: 4,
+  sortedSet: 5,
+  integers: 11,
+  stream1: 15,
+  compactHash: 16,
+  compactSortedSet: 17,
+  compactList: 18,
+  stream2: 19,
+  compactSet: 20,
+  stream3: 21,
+} as const;
+const LEVEL_1_TYPES: ReadonlySet<number> = new Set(Object.values(FORM));
 
 const EXPIRING_HASH_TYPES: ReadonlySet<number | undefined> = new Set([
   RDB_TYPE.valkeyExpiringHash,
@@ -52,7 +67,7 @@ export function decodeDump(dump: Buffer, level = FULL_DUMPS_LEVEL): DumpedValue 
   if (dump.length < FOOTER_BYTES) return WRONG_FOOTER;
   const isStrict = level >= FULL_DUMPS_LEVEL;
   const version = dump.readUInt16LE(dump.length - FOOTER_BYTES);
-  if (isStrict ? !isKnownVersion(version) : version > LEVEL_1_LATEST_VERSION) return WRONG_FOOTER;
+  if (isStrict ? !isKnownVersion(version) : version > LATEST_VERSION) return WRONG_FOOTER;
   if (!crc64(dump.subarray(0, -CHECKSUM_BYTES)).equals(dump.subarray(-CHECKSUM_BYTES))) return WRONG_FOOTER;
   try {
     const reader = new DumpReader(dump.subarray(0, -FOOTER_BYTES), isStrict);

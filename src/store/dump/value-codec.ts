@@ -14,7 +14,7 @@ import type { DumpReader } from './dump-reader.js';
 import { writeInt64, writeLength, writeLong, writeStrings } from './dump-writer.js';
 import { type DumpedStream, readStream, writeStream } from './stream-dump.js';
 
-/** The byte in front of a value. */
+/** The byte in front of a value. Level 1 reads only the types that `dump.ts` lists. @level 2 */
 export const RDB_TYPE = {
   string: 0,
   list: 1,
@@ -55,10 +55,13 @@ export const STREAM_EDITIONS: ReadonlyMap<number, number> = new Map([
   [RDB_TYPE.stream5, 5],
 ]);
 
-/** The RDB version of Redis 8.8. */
+/** The RDB version of Redis 8.8. @level 2 */
 const LATEST_REDIS_VERSION = 14;
+// @level 2
 /** The RDB version of Valkey 9. Earlier releases of Valkey use version 11 of Redis. */
 const VALKEY_VERSION = 80;
+/** The RDB version of dumps in the plain encodings. */
+const WRITTEN_VERSION = 7;
 
 /** A node of a list is one large element, or a listpack. */
 export const PLAIN_NODE = 1;
@@ -253,7 +256,7 @@ export function chooseEncoding(value: DumpedValue): { readonly rdbType: number; 
   if (value.type === 'stream') return { rdbType: RDB_TYPE.stream2, version: 10 };
   if (value.type === 'hash' && value.fields.some(({ expiresAtMs }) => expiresAtMs !== 0))
     return { rdbType: RDB_TYPE.expiringHash, version: 12 };
-  return { rdbType: RDB_TYPE[value.type], version: 7 };
+  return { rdbType: RDB_TYPE[value.type], version: WRITTEN_VERSION };
 }
 
 /** Writes a value without its type byte, because an RDB file has the key between the two. */
