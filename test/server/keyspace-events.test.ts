@@ -5,10 +5,11 @@ import type {
   Subscriber,
   SubscriptionKind,
 } from '../../src/server/channels/subscriptions.js';
+import { STANDING_BUCKETS } from '../../src/server/configuration/types.js';
 import type { Node } from '../../src/server/node.js';
 import { type RedisServer, startRedisServer } from '../support/redis-server.js';
 import { RespSocket } from '../support/resp-socket.js';
-import { EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';
+import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';
 
 let redis: RedisServer;
 
@@ -181,6 +182,22 @@ describe('keyspace events', () => {
     await world.pass(100);
     expect(listener.received.filter((message) => /early|late/.test(message))).toEqual([]);
     expect(listener.received.at(-1)).toBe('__keyspace@0__:new set');
+  });
+
+  test('do not wait for built-in buckets that were never used, and include their first writes', async () => {
+    const world = new NodeWorld('events of all buckets', 3);
+    const unused = STANDING_BUCKETS.map((bucket) => ({ ...bucket, engine: DEFAULT_BUCKET.engine }));
+    const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, ...unused] });
+    await world.settled(nodes[0]!.channels.chooseEvents('EA'));
+    const sinceMs = world.scheduler.nowMs;
+    const listeners: Listener[] = [];
+    for (const node of nodes) listeners.push(await Listener.at(world, node, 'pattern', '__keyevent@*'));
+    expect(world.scheduler.nowMs - sinceMs).toBeLessThan(1000);
+    for (const { name } of unused) await world.run(nodes[0]!, ['RPUSH', name, 'x'], { bucket: name });
+    await world.until('all get the events', () => listeners.every(({ received }) => received.length >= 2));
+    await world.pass(500);
+    for (const { received } of listeners)
+      expect([...received].sort()).toEqual(unused.map(({ id, name }) => `__keyevent@${id}__:rpush ${name}`));
   });
 
   test('are refused where all buckets are eventual', async () => {

@@ -9,12 +9,14 @@
  */
 import { slotOfToken, TOKEN_END } from '../../base/slots.js';
 import type { KnownMap } from '../../cluster/known-map.js';
+import { keepsLogsFor } from '../../cluster/logs.js';
+import type { ClusterMap } from '../../cluster/map.js';
 import type { Clock, Timer } from '../../env/env.js';
 import type { Change } from '../../store/feed/change-history.js';
 import { replicationOf } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { Watches } from '../watches/index.js';
-import { versionIn, type WatchPosition } from '../watches/position.js';
+import { PositionTexts, versionIn, type WatchPosition } from '../watches/position.js';
 import type { Watch, WatchEvent } from '../watches/watch.js';
 import { EventChoice, eventsOf } from './key-events.js';
 import type { MapBarrier } from './map-barrier.js';
@@ -52,6 +54,12 @@ function mayHear(kind: SubscriptionKind, name: Buffer, beginning: string): boole
   return kind === 'pattern' && (literal.startsWith(beginning) || beginning.startsWith(literal));
 }
 
+/** Returns the text of the position before the first entry of each log. */
+function formatOrigin({ clusterId, groups }: ClusterMap, bucket: BucketDescription): string {
+  const origins = groups.flatMap(({ id }) => (id === 0 ? [] : [{ group: id, term: 0, version: 0 }]));
+  return new PositionTexts(clusterId, bucket.id).write({ groups: origins, readTo: TOKEN_END });
+}
+
 /** Reads the changes of one bucket. */
 class FollowedBucket {
   readonly description: BucketDescription;
@@ -66,14 +74,15 @@ class FollowedBucket {
   /** Up to here changes were read before the feed began again. */
   #missedSince = NO_POSITION;
 
-  constructor(events: KeyspaceEvents, description: BucketDescription) {
+  /** `after` is the text of a position. Without it, changes from now on are read. */
+  constructor(events: KeyspaceEvents, description: BucketDescription, after: string | undefined) {
     this.#events = events;
     this.description = description;
     this.begun = new Promise((resolve) => {
       this.#begin = resolve;
     });
     const { clock, watches } = events.host;
-    this.#watch = watches.open(description, ANY_KEY, undefined, () => clock.defer(() => this.#read()));
+    this.#watch = watches.open(description, ANY_KEY, after, () => clock.defer(() => this.#read()));
     this.#watch.ignoreValues();
   }
 
@@ -121,6 +130,8 @@ export class KeyspaceEvents {
   readonly mapBarrier: MapBarrier;
   readonly #subscriptions: Subscriptions;
   readonly #buckets = new Map<number, FollowedBucket>();
+  /** Built-in buckets that have subscribers, but no logs yet because they were never used (`cluster/logs.ts`). */
+  readonly #unused = new Set<number>();
   #choice = EventChoice.parse('')!;
   #chosenAtMs = 0;
   #tidying: Timer | undefined;
@@ -149,17 +160,28 @@ export class KeyspaceEvents {
 
   /** Follows the buckets of all subscribers. */
   async followAll(): Promise<void> {
-    for (const kind of ['channel', 'pattern'] as const)
-      await this.follow(kind, this.#subscriptions.names(kind));
+    const begun = (['channel', 'pattern'] as const).flatMap(
+      (kind) => this.follow(kind, this.#subscriptions.names(kind)) ?? [],
+    );
+    // A later subscriber of a bucket that has logs by now must not get its past.
+    const map = this.host.known.current;
+    for (const { id, replication } of map?.buckets ?? [])
+      if (keepsLogsFor(map!, replication)) this.#unused.delete(id);
+    await Promise.all(begun);
   }
 
   /** Resolves when such subscribers get all events from then on; undefined: they do already. Throws OVERLOADED. */
   follow(kind: SubscriptionKind, names: readonly Buffer[]): Promise<void> | undefined {
-    if (this.#choice.isNone) return undefined;
+    const map = this.host.known.current;
+    if (this.#choice.isNone || map === undefined) return undefined;
     const beginning: Promise<void>[] = [];
-    for (const bucket of this.host.known.current?.buckets ?? []) {
+    for (const bucket of map.buckets) {
       if (!replicationOf(bucket).linearizable || !this.#areAbout(bucket, kind, names)) continue;
-      const followed = this.#followed(bucket);
+      if (!keepsLogsFor(map, bucket.replication)) {
+        this.#unused.add(bucket.id);
+        continue;
+      }
+      const followed = this.#followed(bucket, map);
       if (!followed.isBegun) beginning.push(followed.begun);
     }
     return beginning.length === 0 ? undefined : this.#atLast(beginning);
@@ -170,10 +192,15 @@ export class KeyspaceEvents {
     return names.some((name) => mayHear(kind, name, byKey) || mayHear(kind, name, byEvent));
   }
 
-  #followed(bucket: BucketDescription): FollowedBucket {
+  #followed(bucket: BucketDescription, map: ClusterMap): FollowedBucket {
     const present = this.#buckets.get(bucket.id);
     if (present?.isClosed === false) return present;
-    const followed = new FollowedBucket(this, bucket);
+    const followed = new FollowedBucket(
+      this,
+      bucket,
+      this.#unused.has(bucket.id) ? formatOrigin(map, bucket) : undefined,
+    );
+    this.#unused.delete(bucket.id);
     this.#buckets.set(bucket.id, followed);
     this.#tidying ??= this.host.clock.setTimer(TIDY_EVERY_MS, () => this.#tidy());
     return followed;

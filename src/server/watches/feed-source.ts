@@ -80,14 +80,17 @@ export class FeedSource {
     );
   }
 
-  /** Lets new replicas keep their changes before they apply entries, because the bucket may be watched already. */
-  prepareReplicas(): void {
+  /**
+   * Lets new replicas keep their changes before they apply entries, because the bucket may be watched already.
+   * `hasLateLogs` says whether the cluster has logs that began after it was formed.
+   */
+  prepareReplicas(hasLateLogs: boolean): void {
     for (const replica of this.#logs.allData()) {
       if (this.#prepared.has(replica)) continue;
       this.#prepared.add(replica);
       const { machine, groupLog, isMember } = replica;
       // A cluster that is just being formed has no watchers.
-      if (isMember && groupLog.lastIndex() === 0 && machine.slots.size > 0) continue;
+      if (!hasLateLogs && isMember && groupLog.lastIndex() === 0 && machine.slots.size > 0) continue;
       machine.feed.keepAll();
       // A watcher may be at the end of the term in which the restored state was stored.
       noteAppliedTerm(replica);

@@ -224,7 +224,9 @@ export class Watches implements MessageReceiver, TurnParticipant {
   }
 
   beginTurn(): void {
-    this.#source.prepareReplicas();
+    this.#source.prepareReplicas(
+      this.host.known.current?.logs?.some(({ began }) => began !== undefined) === true,
+    );
   }
 
   endTurn(): void {
