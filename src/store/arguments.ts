@@ -5,6 +5,7 @@
  * Invariant: integers within the safe range are numbers and all others are bigints, so that arithmetic uses numbers where it can
  * and `typeof` distinguishes them.
  */
+import { FIRST_LEVEL } from '../base/levels.js';
 import type { CommandDefinition } from './command.js';
 import { ErrorReply } from './reply.js';
 
@@ -46,9 +47,14 @@ export function quotedWord(word: Buffer): string {
 }
 
 /** Refuses a wrong number of words; `argumentCount` does not include the name. */
-export function checkArity(definition: CommandDefinition, argumentCount: number): ErrorReply | undefined {
+export function checkArity(
+  definition: CommandDefinition,
+  argumentCount: number,
+  level?: number,
+): ErrorReply | undefined {
   const words = argumentCount + 1;
-  const fits = definition.arity >= 0 ? words === definition.arity : words >= -definition.arity;
+  const arity = level === FIRST_LEVEL ? (definition.firstLevelArity ?? definition.arity) : definition.arity;
+  const fits = arity >= 0 ? words === arity : words >= -arity;
   return fits ? undefined : wrongArgumentCount(definition.name);
 }
 

@@ -5,6 +5,7 @@
  *
  * Numbers are bigints here: 64 bits are more than a number holds.
  */
+
 import { LIMITS } from '../base/limits.js';
 import {
   isWord,
@@ -16,6 +17,7 @@ import {
 } from './arguments.js';
 import { extended, parseBitOffset } from './bits.js';
 import type { ExecutionContext } from './command.js';
+import { noteEvents } from './noted-events.js';
 import { ErrorReply, type Reply } from './reply.js';
 
 const BAD_TYPE = ErrorReply.of(
@@ -143,7 +145,8 @@ function carryOut(value: Buffer, operation: Operation): Reply {
   return toInteger(kind === 'SET' ? old : next);
 }
 
-export function runBitField({ keyspace }: ExecutionContext, args: readonly Buffer[]): Reply {
+export function runBitField(context: ExecutionContext, args: readonly Buffer[]): Reply {
+  const { keyspace } = context;
   const operations = parseOperations(args.slice(1));
   if (operations instanceof ErrorReply) return operations;
   const old = keyspace.get(args[0]!);
@@ -152,6 +155,7 @@ export function runBitField({ keyspace }: ExecutionContext, args: readonly Buffe
   if (length > LIMITS.maxValueBytes) return STRING_TOO_LARGE;
   const value = writes.length === 0 ? (old?.value ?? Buffer.alloc(0)) : extended(old?.value, length);
   const replies = operations.map((operation) => carryOut(value, operation));
+  if (writes.length > 0 && old?.value.equals(value) === true) noteEvents(context, '');
   if (writes.length > 0)
     keyspace.put(args[0]!, value, old === undefined ? keyspace.defaultExpiryMs() : old.expiresAtMs);
   return replies;

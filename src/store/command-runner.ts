@@ -2,11 +2,13 @@
  * Runs single commands in the buckets of a group, with a version and a time of its log. The state machine decides which commands
  * run, and handles their replies.
  */
+
 import { isOfElements, ownerIdOf } from '../base/key-places.js';
 import { FIRST_LEVEL, levelOf } from '../base/levels.js';
 import { slotOfToken } from '../base/slots.js';
 import { RecordDamaged } from '../engine/damage.js';
 import { checkArity } from './arguments.js';
+import { deriveSeed } from './collections/picks.js';
 import { Refusal } from './collections/refusal.js';
 import type { CommandDefinition, GroupControl } from './command.js';
 import { NO_KEYS, slotOfKeys } from './command-keys.js';
@@ -101,7 +103,8 @@ export class CommandRunner {
             return isOfElements(bucketId) ? keyspace?.openElements() : keyspace;
           },
         }),
-      execute: (bucketId, commandId, args) => this.#runNested(bucketId, commandId, args),
+      execute: (bucketId, commandId, args, position = 0) =>
+        this.#runNested(bucketId, commandId, args, position),
     };
   }
 
@@ -119,6 +122,7 @@ export class CommandRunner {
     args: readonly Buffer[],
     token: number,
     reading: boolean,
+    position = 0,
   ): Reply {
     const wrongArity = checkArity(definition, args.length);
     if (wrongArity !== undefined) return wrongArity;
@@ -135,7 +139,7 @@ export class CommandRunner {
     open.keyspace.commandId = definition.id;
     if (token !== NO_TOKEN) open.keyspace.noteToken(args[0]!, token);
     open.context.nowMs = this.logTimeMs;
-    open.context.seed = this.version;
+    open.context.seed = this.level >= 2 ? deriveSeed(this.version, position) : this.version;
     open.context.level = this.level;
     try {
       const isWhole = reading || definition.internal === true || !open.keyspace.hasDamage;
@@ -147,7 +151,7 @@ export class CommandRunner {
     }
   }
 
-  #runNested(bucketId: number, commandId: number, args: readonly Buffer[]): Reply {
+  #runNested(bucketId: number, commandId: number, args: readonly Buffer[], position: number): Reply {
     const definition = commandById(commandId);
     // Replicas of an older release do not know a command of a higher level.
     const places = this.#buckets.placesOf(bucketId);
@@ -158,7 +162,7 @@ export class CommandRunner {
     const slot =
       definition.scope === 'keys' ? slotOfKeys(places, definition, args) : slotOfToken(places.firstToken);
     if (slot !== NO_KEYS && slot !== this.slot) return NOT_IN_ONE_SLOT;
-    return this.run(bucketId, definition, args, NO_TOKEN, false);
+    return this.run(bucketId, definition, args, NO_TOKEN, false, position);
   }
 
   /** Runs a command of an earlier entry, with that entry's version, time and level. */

@@ -103,8 +103,8 @@ export interface GroupControl {
   executeWithPieces(bucketId: number, args: readonly Buffer[]): Reply;
   /** Applies the effects in the arguments of `quoin.effects`. */
   applyEffects(effects: Buffer): void;
-  /** Runs another command at the same point of the log. */
-  execute(bucketId: number, commandId: number, args: readonly Buffer[]): Reply;
+  /** Runs another command at the same point of the log. `position` is its index in a transaction. */
+  execute(bucketId: number, commandId: number, args: readonly Buffer[], position?: number): Reply;
 }
 
 export interface ExecutionContext {
@@ -179,6 +179,8 @@ export interface CommandDefinition {
   readonly level?: number;
   /** Number of words including the name; negative = at least this many. As in Redis. */
   readonly arity: number;
+  /** The arity at level 1, for a command that has gained arguments since. */
+  readonly firstLevelArity?: number;
   readonly flags: readonly CommandFlag[];
   /** Positions of keys among the words (name = 0); `last` may count from the end (-1 = last). Zero `first`: no keys. */
   readonly firstKey: number;
@@ -239,8 +241,8 @@ export interface CommandDefinition {
    * after `found` results. Absent: one group answers.
    */
   readonly resume?: (args: readonly Buffer[], cursor: Buffer, found: number) => readonly Buffer[];
-  /** Refuses invalid arguments before they reach the log. Called when a request arrives, with the words after the name. */
-  readonly validate?: (args: readonly Buffer[]) => ErrorReply | undefined;
+  /** Refuses invalid arguments before they reach the log. Called when a request arrives, with the words after the name. A script passes its level. */
+  readonly validate?: (args: readonly Buffer[], level?: number) => ErrorReply | undefined;
   /** The arguments for `execute` at a node where CONFIG SET has changed these limits. They have passed `validate`. */
   readonly withLimits?: (args: readonly Buffer[], limits: EncodingLimits) => readonly Buffer[];
   /** Refuses an unknown subcommand, or one with a wrong number of words: MULTI does not queue these, as in Redis. */

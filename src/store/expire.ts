@@ -59,7 +59,7 @@ function expire(
 ): Reply {
   const conditions = parseConditions(args);
   if (conditions instanceof ErrorReply) return conditions;
-  const at = expiryFrom(args[1]!, unit, context.nowMs, false, commandName);
+  const at = expiryFrom(args[1]!, unit, context, false, commandName);
   if (at instanceof ErrorReply) return at;
   const key = args[0]!;
   const record = context.keyspace.find(key);
@@ -76,10 +76,10 @@ export function expireCommand(
   unit: ExpiryUnit,
 ): Required<Pick<CommandDefinition, 'validate' | 'execute'>> {
   return {
-    validate(args) {
+    validate(args, level) {
       const conditions = parseConditions(args);
       if (conditions instanceof ErrorReply) return conditions;
-      return checkExpiry(args[1]!, unit, false, commandName);
+      return checkExpiry(args[1]!, unit, false, commandName, level);
     },
     execute(context, args) {
       return expire(context, args, unit, commandName);

@@ -1,9 +1,10 @@
 /**
  * Expiry arguments: the units and bases that SET, GETEX, SETEX and EXPIRE share, with Redis's checks in Redis's order.
  *
- * Departure: Redis keeps expiry in 64 bits; Quoin keeps safe integers (until the year 287396). Later times are refused as an
- * invalid expire time rather than stored with another value.
+ * Departure: Redis keeps expiry in 64 bits; Quoin keeps safe integers (until the year 287396). A later time is stored as the
+ * greatest safe integer. Level 1 rejects it as an invalid expire time.
  */
+import { HIGHEST_LEVEL, levelOf } from '../base/levels.js';
 import {
   INT64_MAX,
   INT64_MIN,
@@ -21,6 +22,8 @@ export interface ExpiryUnit {
   /** Counted from 1970 rather than from now. */
   readonly absolute: boolean;
 }
+
+export type ExpiryClock = Pick<ExecutionContext, 'nowMs' | 'level'>;
 
 export const EX: ExpiryUnit = { seconds: true, absolute: false };
 export const PX: ExpiryUnit = { seconds: false, absolute: false };
@@ -42,31 +45,28 @@ export function expiryUnit(word: Buffer): ExpiryUnit | undefined {
 }
 
 /**
- * The absolute expiry for an argument at `nowMs`. With `positiveOnly` zero and less are refused (SET and similar commands);
+ * The absolute expiry for an argument at the clock's time. With `positiveOnly` zero and less are refused (SET and similar commands);
  * without it they are times in the past (EXPIRE).
  */
 export function expiryFrom(
   argument: Buffer,
   unit: ExpiryUnit,
-  nowMs: number,
+  clock: ExpiryClock,
   positiveOnly: boolean,
   commandName: string,
 ): number | ErrorReply {
   const value = parseInteger(argument);
   if (value === undefined) return NOT_AN_INTEGER;
   if (positiveOnly && value <= 0) return invalidExpireTime(commandName);
-  if (typeof value === 'bigint') {
-    // A time so far before 1970 that it is not a safe number: equivalent to any other past time.
-    const past = value < 0n && (unit.seconds ? value >= INT64_MIN_SECONDS : true);
-    return past ? Number.MIN_SAFE_INTEGER : invalidExpireTime(commandName);
-  }
-  const milliseconds = unit.seconds ? value * 1000 : value;
   if (unit.seconds && (value > INT64_MAX_SECONDS || value < INT64_MIN_SECONDS))
     return invalidExpireTime(commandName);
-  const at = unit.absolute ? milliseconds : milliseconds + nowMs;
-  if (at > Number.MAX_SAFE_INTEGER) return invalidExpireTime(commandName);
-  if (at < Number.MIN_SAFE_INTEGER) return Number.MIN_SAFE_INTEGER;
-  return at;
+  const [scale, fromMs] = [unit.seconds ? 1000 : 1, unit.absolute ? 0 : clock.nowMs];
+  // A time so far before 1970 that it is not a safe number is equivalent to any other past time.
+  if (typeof value === 'bigint' && value < 0n) return Number.MIN_SAFE_INTEGER;
+  const at = Number(value) * scale + fromMs;
+  if (at <= Number.MAX_SAFE_INTEGER) return Math.max(at, Number.MIN_SAFE_INTEGER);
+  const overflows = BigInt(value) * BigInt(scale) + BigInt(Math.floor(fromMs)) > INT64_MAX;
+  return overflows || levelOf(clock) < 2 ? invalidExpireTime(commandName) : Number.MAX_SAFE_INTEGER;
 }
 
 /** Refuses an expiry argument that is invalid at any time. */
@@ -75,8 +75,9 @@ export function checkExpiry(
   unit: ExpiryUnit,
   positiveOnly: boolean,
   commandName: string,
+  level = HIGHEST_LEVEL,
 ): ErrorReply | undefined {
-  const at = expiryFrom(argument, unit, 0, positiveOnly, commandName);
+  const at = expiryFrom(argument, unit, { nowMs: 0, level }, positiveOnly, commandName);
   return at instanceof ErrorReply ? at : undefined;
 }
 

@@ -3,6 +3,7 @@
  *
  * Invariant: names and ids are unique; an id is part of logs and is never changed or reused (a golden test pins them).
  */
+
 import { invariant } from '../base/errors.js';
 import type { CommandDefinition } from './command.js';
 import { append } from './commands/append.js';
@@ -31,6 +32,7 @@ import { getex } from './commands/getex.js';
 import { getrange } from './commands/getrange.js';
 import { getset } from './commands/getset.js';
 import { HASH_COMMANDS } from './commands/hash/index.js';
+import { pfadd, pfcount, pfmerge } from './commands/hyperloglog.js';
 import { incr } from './commands/incr.js';
 import { incrby } from './commands/incrby.js';
 import { incrbyfloat } from './commands/incrbyfloat.js';
@@ -156,6 +158,9 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   lcs,
   dump,
   restore,
+  pfadd,
+  pfcount,
+  pfmerge,
   quoinGet,
   quoinPut,
   quoinDelete,

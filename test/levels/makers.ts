@@ -14,6 +14,7 @@ import {
   SORTED_SET_MAKERS,
 } from '../store/differential/collections.js';
 import { GEO_MAKERS } from '../store/differential/geo.js';
+import { HYPERLOGLOG_MAKERS } from '../store/differential/hyperloglog.js';
 import { SORT_MAKERS } from '../store/differential/sort.js';
 import { STREAM_MAKERS } from '../store/differential/streams.js';
 import { STRING_MAKERS } from '../store/differential/strings.js';
@@ -67,6 +68,13 @@ function hashFieldMakers(test: TestMachine): Makers {
     hexpiretime: fields,
     hpexpiretime: fields,
     hpersist: fields,
+    hgetdel: fields,
+    hgetex: (pick) => [...fields(pick), ...one(pick, [[], ['PERSIST'], ['PX', 0], ['EX', 5]])],
+    hsetex: (pick) => {
+      const [hash = '', ...pairs] = HASH_MAKERS.hset!(pick);
+      const options = one(pick, [[], ['FNX'], ['FXX', 'KEEPTTL'], ['PX', 0], ['EX', 5]]);
+      return [hash, ...options, 'FIELDS', Math.floor(pairs.length / 2), ...pairs];
+    },
   };
 }
 
@@ -134,6 +142,7 @@ export function createMakers(test: TestMachine, listNames: () => readonly string
   const otherBucket = (pick: Pick): Word[] => [encodeBucket(bucketOf(2, pick(2) * 3000))];
   const makers: Makers = {
     ...Object.fromEntries(FAMILIES.flatMap((family) => Object.entries(family))),
+    ...HYPERLOGLOG_MAKERS,
     ...hashFieldMakers(test),
     ...scriptMakers(nextCommand),
     ...largeStringMakers(),

@@ -182,7 +182,7 @@ describe('the Redis door', () => {
     expect(await message('GET')).toBe("ERR wrong number of arguments for 'get' command");
     expect(await message('SET', 'k')).toBe("ERR wrong number of arguments for 'set' command");
     expect(await message('SET', 'k', 'v', 'EX', 'soon')).toBe('ERR value is not an integer or out of range');
-    expect(await message('PFADD', 'k', 'element')).toMatch(/^ERR unknown command 'PFADD'/);
+    expect(await message('PFDEBUG', 'GETREG', 'k')).toMatch(/^ERR unknown command 'PFDEBUG'/);
     await client.command('SET', 'text', 'abc');
     expect(await message('INCR', 'text')).toBe('ERR value is not an integer or out of range');
     expect(await client.command('PING')).toBe('PONG');

@@ -4,6 +4,7 @@
  * that has passed.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { FIRST_LEVEL, levelOf } from '../../src/base/levels.js';
 import type { CommandDefinition } from '../../src/store/command.js';
 import { TOO_LONG } from '../../src/store/commands/lcs.js';
 import { ALL_COMMANDS } from '../../src/store/registry.js';
@@ -24,6 +25,7 @@ import { RespError, RespSimple, type RespValue } from '../support/resp-client.js
 import { bucketOf, bytes, command, TestMachine, type Word } from '../support/test-machine.js';
 import { HASH_MAKERS, LIST_MAKERS, SET_MAKERS, SORTED_SET_MAKERS } from './differential/collections.js';
 import { GEO_MAKERS, PLACES } from './differential/geo.js';
+import { HYPERLOGLOG_MAKERS } from './differential/hyperloglog.js';
 import { SORT_MAKERS, SORTED_DATA } from './differential/sort.js';
 import { comparableInfo, STREAM_MAKERS } from './differential/streams.js';
 import { DUMPS, STRING_MAKERS } from './differential/strings.js';
@@ -123,7 +125,9 @@ function expectSame(name: string, words: readonly Word[], ours: unknown, theirs:
 const DATA_COMMANDS = ALL_COMMANDS.filter(
   ({ internal, name, since = '' }) => internal !== true && !name.startsWith('quoin.') && since < '7.1',
 );
+const FIRST_LEVEL_COMMANDS = DATA_COMMANDS.filter((definition) => levelOf(definition) === FIRST_LEVEL);
 const ALL_MAKERS: Makers = {
+  ...HYPERLOGLOG_MAKERS,
   ...STRING_MAKERS,
   ...HASH_MAKERS,
   ...SET_MAKERS,
@@ -179,9 +183,10 @@ async function callRedis(name: string, words: readonly Word[]): Promise<RespValu
   return Array.isArray(replies) ? (replies as readonly RespValue[])[0]! : queued;
 }
 
-async function compareRun(seed: number, steps: number, commands = DATA_COMMANDS): Promise<number> {
+async function compareRun(seed: number, steps: number, commands = FIRST_LEVEL_COMMANDS): Promise<number> {
   const pick = generator(seed);
   const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
+  machine.level = Math.max(...commands.map(levelOf));
   await redis.client.call('FLUSHALL');
   machine.nowMs = Date.now();
   await fill(machine);
@@ -245,6 +250,7 @@ describe('a real redis-server and the state machine', () => {
     ['streams', STREAM_MAKERS, ['xadd', 'xadd', 'xreadgroup'], ['dump', 'restore', 'copy', 'rename', 'type']],
     ['SORT', SORT_MAKERS, [], ['lrange', 'exists']],
     ['pops that wait', WAITING_MAKERS, ['rpush', 'zadd'], ['del']],
+    ['HyperLogLogs', HYPERLOGLOG_MAKERS, ['pfadd'], ['del', 'type']],
     ['places', GEO_MAKERS, ['geoadd'], []],
   ])('answer alike about %s', async (_subject, makers, frequent, others) => {
     const commands = [...Object.keys(makers), ...frequent, ...others].map(command);
@@ -354,7 +360,7 @@ describe('a real redis-server and the state machine', () => {
   test('describe their commands alike', async () => {
     const described = (definition: CommandDefinition): unknown => [
       `$${definition.name}`,
-      definition.arity,
+      definition.firstLevelArity ?? definition.arity,
       [...definition.flags].map((flag) => `+${flag}`).sort(),
       definition.firstKey,
       definition.lastKey,

@@ -1,6 +1,8 @@
 /** Keyspace events: the names that Redis gives to changes of keys, and the classes by which `notify-keyspace-events` chooses them. */
+
 import { STREAM_EVENTS } from '../../store/commands/stream/events.js';
 import type { Change } from '../../store/feed/change-history.js';
+import { findNotedEvents } from '../../store/noted-events.js';
 import { commandById } from '../../store/registry.js';
 
 /** In the order in which `CONFIG GET` shows them. `A` stands for all. */
@@ -60,7 +62,6 @@ const EVICTED: KeyEvent = { name: 'evicted', class: 'e' };
 const HSET: KeyEvent = { name: 'hset', class: 'h' };
 const HEXPIRE: KeyEvent = { name: 'hexpire', class: 'h' };
 
-/** LMOVE tells the destination alone, whichever end that has got the element. */
 const LPUSH: KeyEvent = { name: 'lpush', class: 'l' };
 
 /** For commands whose event has their name. */
@@ -68,7 +69,7 @@ function ownEvent(letter: string): (command: string) => readonly [string, KeyEve
   return (command) => [command, { name: command, class: letter }];
 }
 
-/** What commands do to a key that is there afterwards. All others of strings `set` it. */
+/** What commands do to a key that is there afterwards. All others of strings `set` it. Events that the command has noted take precedence. */
 const BY_COMMAND: ReadonlyMap<string, KeyEvent> = new Map<string, KeyEvent>([
   ['append', { name: 'append', class: '$' }],
   ['bitfield', { name: 'setbit', class: '$' }],
@@ -88,7 +89,11 @@ const BY_COMMAND: ReadonlyMap<string, KeyEvent> = new Map<string, KeyEvent>([
   ['setbit', { name: 'setbit', class: '$' }],
   ['setrange', { name: 'setrange', class: '$' }],
   ['restore', { name: 'restore', class: 'g' }],
-  ...['hset', 'hmset', 'hsetnx'].map((command) => [command, HSET] as const),
+  ...['pfadd', 'pfmerge'].map((command) => [command, { name: 'pfadd', class: '$' }] as const),
+  // The only change that it makes as a put or delete is the removal of a field.
+  ['quoin.expire', { name: 'hexpired', class: 'h' }],
+  ['hgetdel', { name: 'hdel', class: 'h' }],
+  ...['hset', 'hmset', 'hsetnx', 'hsetex'].map((command) => [command, HSET] as const),
   ...['hexpire', 'hexpireat', 'hpexpire', 'hpexpireat'].map((command) => [command, HEXPIRE] as const),
   ...['hdel', 'hincrby', 'hincrbyfloat', 'hpersist'].map(ownEvent('h')),
   ...['sadd', 'srem', 'spop', 'sinterstore', 'sunionstore', 'sdiffstore'].map(ownEvent('s')),
@@ -110,10 +115,15 @@ const BY_COMMAND: ReadonlyMap<string, KeyEvent> = new Map<string, KeyEvent>([
   ...['xadd', 'xtrim', 'xdel', 'xsetid'].map(ownEvent('t')),
 ]);
 
-const TAKES_ELEMENTS = /^(hdel|srem|spop|[lr]pop|lmpop|lrem|ltrim|zrem.*|zpop.*|zmpop)$/;
+const TAKES_ELEMENTS =
+  /^(hdel|hgetdel|quoin\.expire|srem|spop|[lr]pop|lmpop|lrem|ltrim|zrem.*|zpop.*|zmpop)$/;
 
 /** BLPOP has the events of LPOP, and so on. */
 const WAITS = /^b(?=[lrz])/;
+
+const BY_NAME: ReadonlyMap<string, KeyEvent> = new Map(
+  [SET, ...BY_COMMAND.values()].map((event) => [event.name, event]),
+);
 
 /** The events of a change, in their order. */
 export function eventsOf({ type, commandId, expiresAtMs }: Change): readonly KeyEvent[] {
@@ -121,6 +131,8 @@ export function eventsOf({ type, commandId, expiresAtMs }: Change): readonly Key
   if (type === 'evict') return [EVICTED];
   const ofStream = STREAM_EVENTS.get(commandId);
   if (ofStream !== undefined) return ofStream.map((name) => ({ name, class: 't' }));
+  const noted = findNotedEvents(commandId)?.map((each) => BY_NAME.get(each)!);
+  if (noted !== undefined) return type === 'delete' ? [...noted, DEL] : noted;
   const name = commandById(commandId)?.name.replace(WAITS, '') ?? '';
   const event = BY_COMMAND.get(name);
   if (type === 'delete') {

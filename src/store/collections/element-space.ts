@@ -15,6 +15,7 @@ import { slotPrefix } from '../../base/key-places.js';
 import { type KeyRange, rangeOf } from '../../base/key-range.js';
 import { firstTokenOfSlot, slotOfToken } from '../../base/slots.js';
 import type { EngineRecord, KeyRanks, OrderVisitor } from '../../engine/types.js';
+import { quoinExpire } from '../commands/quoin-expire.js';
 import { BucketKeySpace, type KeySpaceParts } from '../key-space.js';
 import { JoinedStrings } from '../pieces/joined-strings.js';
 import { PiecedString } from '../pieces/pieced-string.js';
@@ -223,6 +224,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
   /** Removes an element that has expired, and the collection with its last one. */
   #expire(slot: number, key: Buffer): boolean {
     this.#owner.prepare(this.version, this.nowMs, this.nowMs, false);
+    this.#owner.commandId = quoinExpire.id;
     this.erase(key);
     const id = collectionOf(key);
     const ownersKey = this.read(ownerKey(slot, id))?.value;

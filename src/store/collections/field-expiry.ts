@@ -5,10 +5,12 @@
  *
  * The answer has a number for each field: -2 there is no such field.
  */
+import { HIGHEST_LEVEL } from '../../base/levels.js';
 import { isWord, parseInteger } from '../arguments.js';
 import type { CommandDefinition, ExecutionContext } from '../command.js';
 import { areMet, type Conditions } from '../expire.js';
-import { type ExpiryUnit, expiryFrom } from '../expiry.js';
+import { type ExpiryClock, type ExpiryUnit, expiryFrom } from '../expiry.js';
+import { noteEvents } from '../noted-events.js';
 import { ErrorReply, type Reply } from '../reply.js';
 import { Hash } from './hash.js';
 
@@ -32,10 +34,14 @@ const OTHER_COUNT = ErrorReply.of(
 const NEGATIVE = ErrorReply.of('WRONG_ARGUMENTS', 'invalid expire time, must be >= 0');
 
 /** The fields behind `FIELDS count`, which begins at a position. */
-function fieldsFrom(args: readonly Buffer[], at: number): readonly Buffer[] | ErrorReply {
+export function parseFields(
+  args: readonly Buffer[],
+  at: number,
+  wrongCount = NO_COUNT,
+): readonly Buffer[] | ErrorReply {
   if (args[at] === undefined || !isWord(args[at], 'FIELDS')) return NO_FIELDS;
   const count = args[at + 1] === undefined ? undefined : parseInteger(args[at + 1]!);
-  if (count === undefined || count < 1) return NO_COUNT;
+  if (count === undefined || count < 1) return wrongCount;
   return args.length - at - 2 === count ? args.slice(at + 2) : OTHER_COUNT;
 }
 
@@ -52,24 +58,33 @@ interface Expiry {
   readonly fields: readonly Buffer[];
 }
 
+export function parseFieldExpiry(
+  argument: Buffer,
+  unit: ExpiryUnit,
+  clock: ExpiryClock,
+  commandName: string,
+): number | ErrorReply {
+  const time = parseInteger(argument);
+  return time !== undefined && time < 0 ? NEGATIVE : expiryFrom(argument, unit, clock, false, commandName);
+}
+
 function parseExpiry(
   args: readonly Buffer[],
   unit: ExpiryUnit,
-  nowMs: number,
+  clock: ExpiryClock,
   commandName: string,
 ): Expiry | ErrorReply {
   const wanted = CONDITIONS.find(([word]) => args[2] !== undefined && isWord(args[2], word));
   const conditions = { withoutExpiry: false, withExpiry: false, later: false, earlier: false };
   if (wanted !== undefined) conditions[wanted[1]] = true;
-  const fields = fieldsFrom(args, wanted === undefined ? 2 : 3);
-  const time = parseInteger(args[1]!);
-  if (time !== undefined && time < 0) return NEGATIVE;
-  const atMs = expiryFrom(args[1]!, unit, nowMs, false, commandName);
+  const fields = parseFields(args, wanted === undefined ? 2 : 3);
+  const atMs = parseFieldExpiry(args[1]!, unit, clock, commandName);
   if (atMs instanceof ErrorReply) return atMs;
   return fields instanceof ErrorReply ? fields : { atMs, conditions, fields };
 }
 
-function expireFields({ keyspace, nowMs }: ExecutionContext, key: Buffer, expiry: Expiry): Reply {
+function expireFields(context: ExecutionContext, key: Buffer, expiry: Expiry): Reply {
+  const { keyspace, nowMs } = context;
   const { atMs, conditions, fields } = expiry;
   const hash = Hash.find(keyspace, key);
   if (hash === undefined) return fields.map(() => NO_FIELD);
@@ -84,6 +99,7 @@ function expireFields({ keyspace, nowMs }: ExecutionContext, key: Buffer, expiry
     hash.set(field, record.value, atMs);
     return CHANGED;
   });
+  if (atMs <= nowMs) noteEvents(context, 'hdel');
   if (replies.some((reply) => reply > 0)) hash.save();
   return replies;
 }
@@ -94,12 +110,12 @@ export function fieldExpiryCommand(
   unit: ExpiryUnit,
 ): Required<Pick<CommandDefinition, 'validate' | 'execute'>> {
   return {
-    validate(args) {
-      const expiry = parseExpiry(args, unit, 0, commandName);
+    validate(args, level = HIGHEST_LEVEL) {
+      const expiry = parseExpiry(args, unit, { nowMs: 0, level }, commandName);
       return expiry instanceof ErrorReply ? expiry : undefined;
     },
     execute(context, args) {
-      const expiry = parseExpiry(args, unit, context.nowMs, commandName);
+      const expiry = parseExpiry(args, unit, context, commandName);
       return expiry instanceof ErrorReply ? expiry : expireFields(context, args[0]!, expiry);
     },
   };
@@ -117,7 +133,7 @@ export function fieldTimeCommand(
   return {
     validate: checkFields,
     execute({ keyspace, nowMs }, args) {
-      const fields = fieldsFrom(args, 1);
+      const fields = parseFields(args, 1);
       if (fields instanceof ErrorReply) return fields;
       const hash = Hash.find(keyspace, args[0]!);
       return fields.map((field) => {
@@ -130,13 +146,13 @@ export function fieldTimeCommand(
 }
 
 export function checkFields(args: readonly Buffer[]): ErrorReply | undefined {
-  const fields = fieldsFrom(args, 1);
+  const fields = parseFields(args, 1);
   return fields instanceof ErrorReply ? fields : undefined;
 }
 
 /** HPERSIST. */
 export function persistFields({ keyspace }: ExecutionContext, args: readonly Buffer[]): Reply {
-  const fields = fieldsFrom(args, 1);
+  const fields = parseFields(args, 1);
   if (fields instanceof ErrorReply) return fields;
   const hash = Hash.find(keyspace, args[0]!);
   const replies = fields.map((field) => {

@@ -23,6 +23,11 @@ export class Dice {
   }
 }
 
+/** Returns the seed for the command at a position of a transaction or script. */
+export function deriveSeed(seed: number, position: number): number {
+  return position === 0 ? seed : mix32(mix32(seed % 2 ** 32) + position) >>> 0;
+}
+
 /** How many members are wanted; negative: they may be the same. */
 export function parsePickCount(text: Buffer): number | ErrorReply {
   const count = parseInteger(text);

@@ -57,7 +57,7 @@ export const getex: CommandDefinition = {
     const record = keyspace.get(key);
     if (record === undefined) return null;
     if (change.kind === 'set') {
-      const expiresAtMs = expiryFrom(change.argument, change.unit, context.nowMs, true, 'getex');
+      const expiresAtMs = expiryFrom(change.argument, change.unit, context, true, 'getex');
       if (expiresAtMs instanceof ErrorReply) return expiresAtMs;
       if (expiresAtMs <= context.nowMs) keyspace.remove(key);
       else keyspace.setExpiry(key, expiresAtMs);

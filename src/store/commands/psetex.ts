@@ -18,11 +18,11 @@ export const psetex: CommandDefinition = {
   isWrite: true,
   valueAfterKey: 2,
   inEventualBuckets: 'write',
-  validate(args) {
-    return checkExpiry(args[1]!, PX, true, 'psetex');
+  validate(args, level) {
+    return checkExpiry(args[1]!, PX, true, 'psetex', level);
   },
   execute(context, args) {
-    const expiresAtMs = expiryFrom(args[1]!, PX, context.nowMs, true, 'psetex');
+    const expiresAtMs = expiryFrom(args[1]!, PX, context, true, 'psetex');
     if (expiresAtMs instanceof ErrorReply) return expiresAtMs;
     putUnlessExpired(context, args[0]!, args[2]!, expiresAtMs);
     return OK;

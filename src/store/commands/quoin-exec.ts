@@ -17,8 +17,8 @@ import { quoinEvalRo } from './quoin-eval-ro.js';
 
 /** Throws `Refusal` when a script does too much. */
 function runAll(control: GroupControl, commands: DecodedTransaction['commands']): Reply[] {
-  return commands.map(({ bucketId, commandId, args }) => {
-    const reply = control.execute(bucketId, commandId, args);
+  return commands.map(({ bucketId, commandId, args }, position) => {
+    const reply = control.execute(bucketId, commandId, args, position);
     if (reply instanceof ErrorReply && reply.code === 'SCRIPT_LIMIT') throw new Refusal(reply);
     return reply;
   });

@@ -1,9 +1,55 @@
 /**
- * RANDOMKEY: the first key after a random token, so keys with a wide gap before them are chosen more often.
+ * RANDOMKEY. Each group chooses a slot by its number of keys, and then one of the keys that follow a random token of that slot.
+ * Level 1 takes the first key after a random token of the whole ring, which is nearly always the same where keys share a slot.
  */
-import { hash32, mix32, TOKEN_END } from '../../base/slots.js';
-import type { CommandDefinition } from '../command.js';
+
+import { levelOf } from '../../base/levels.js';
+import {
+  firstTokenOfSlot,
+  mix32,
+  SLOT_COUNT,
+  slotOfToken,
+  TOKEN_END,
+  TOKENS_PER_SLOT,
+} from '../../base/slots.js';
+import { Dice } from '../collections/picks.js';
+import type { CommandDefinition, KeySpace } from '../command.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
+
+/** The gaps between tokens differ, so the first key after a random token is not a fair choice. A choice among this many nearly is. */
+const SAMPLE_KEYS = 32;
+
+/** Replies are merged outside the state machine, so replicas need not agree on this sequence. */
+const mergeDice = new Dice(0);
+
+/** Returns up to `limit` keys of a range of tokens, from `start` on and wrapping around. */
+function sampleKeys(keyspace: KeySpace, from: number, start: number, to: number, limit: number): Buffer[] {
+  const keys: Buffer[] = [];
+  const take = (_token: number, key: Buffer): boolean => keys.push(Buffer.from(key)) < limit;
+  keyspace.scan(start, to, take);
+  if (keys.length < limit) keyspace.scan(from, start, take);
+  return keys;
+}
+
+function chooseSlot(keyspace: KeySpace, dice: Dice): number {
+  if (keyspace.places?.areTogether === true) return slotOfToken(keyspace.places.firstToken);
+  let chosen = 0;
+  for (let slot = 0, total = 0; slot < SLOT_COUNT; slot++) {
+    const count = keyspace.keyCountInSlot(slot);
+    total += count;
+    if (count > 0 && dice.below(total) < count) chosen = slot;
+  }
+  return chosen;
+}
+
+function chooseKey(keyspace: KeySpace, dice: Dice): Buffer | null {
+  const from = firstTokenOfSlot(chooseSlot(keyspace, dice));
+  const start = from + dice.below(TOKENS_PER_SLOT);
+  let keys = sampleKeys(keyspace, from, start, from + TOKENS_PER_SLOT, SAMPLE_KEYS);
+  // The count of a slot includes keys that have expired.
+  if (keys.length === 0) keys = sampleKeys(keyspace, 0, start, TOKEN_END, SAMPLE_KEYS);
+  return keys[dice.below(keys.length)] ?? null;
+}
 
 export const randomkey: CommandDefinition = {
   ...EVERY_GROUP,
@@ -22,21 +68,12 @@ export const randomkey: CommandDefinition = {
     const error = firstError(replies);
     if (error !== undefined) return error;
     const candidates = replies.filter((reply) => Buffer.isBuffer(reply));
-    // The candidates are random, so the sum of their bytes is a random number too.
-    let chance = 0;
-    for (const key of candidates) chance = mix32(chance ^ hash32(key));
-    return candidates[chance % Math.max(1, candidates.length)] ?? null;
+    return candidates[mergeDice.below(candidates.length)] ?? null;
   },
   execute(context) {
     const chance = mix32((context.seed ?? 0) ^ mix32(context.nowMs % 2 ** 32));
+    if (levelOf(context) >= 2) return chooseKey(context.keyspace, new Dice(chance));
     const start = Math.floor((chance / 2 ** 32) * TOKEN_END);
-    let found: Buffer | null = null;
-    const take = (_token: number, key: Buffer): boolean => {
-      found = key;
-      return false;
-    };
-    context.keyspace.scan(start, TOKEN_END, take);
-    if (found === null) context.keyspace.scan(0, start, take);
-    return found;
+    return sampleKeys(context.keyspace, 0, start, TOKEN_END, 1)[0] ?? null;
   },
 };

@@ -82,7 +82,7 @@ export const restore: CommandDefinition = {
     const time = parseInteger(ttl);
     if (time === undefined) return NOT_AN_INTEGER;
     if (time < 0) return NEGATIVE_TTL;
-    const at = time === 0 ? 0 : expiryFrom(ttl, options.isAbsolute ? PXAT : PX, nowMs, false, 'restore');
+    const at = time === 0 ? 0 : expiryFrom(ttl, options.isAbsolute ? PXAT : PX, context, false, 'restore');
     if (at instanceof ErrorReply) return at;
     const value = decodeDump(dump, levelOf(context));
     if (value instanceof ErrorReply) return value;

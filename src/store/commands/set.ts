@@ -1,4 +1,5 @@
 /** SET key value [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
+
 import { isWord, SYNTAX_ERROR } from '../arguments.js';
 import type { CommandDefinition } from '../command.js';
 import {
@@ -9,6 +10,7 @@ import {
   optionsOnOtherClock,
   putUnlessExpired,
 } from '../expiry.js';
+import { noteEvents } from '../noted-events.js';
 import { stringUnder } from '../pieces/pieced-string.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -65,12 +67,12 @@ export const set: CommandDefinition = {
   valueAfterKey: 1,
   keyAccess: (args) => [args.slice(2).some((word) => isWord(word, 'GET')) ? 'both' : 'write'],
   inEventualBuckets: 'write',
-  validate(args) {
+  validate(args, level) {
     if (args.length === 2) return undefined;
     const options = parseOptions(args);
     if (options instanceof ErrorReply) return options;
     if (options.unit === undefined) return undefined;
-    return checkExpiry(options.expiry!, options.unit, true, 'set');
+    return checkExpiry(options.expiry!, options.unit, true, 'set', level);
   },
   timedFromArguments: 4,
   onOtherClock(args, aheadMs) {
@@ -89,7 +91,7 @@ export const set: CommandDefinition = {
     if (options instanceof ErrorReply) return options;
     let expiresAtMs = 0;
     if (options.unit !== undefined) {
-      const at = expiryFrom(options.expiry!, options.unit, context.nowMs, true, 'set');
+      const at = expiryFrom(options.expiry!, options.unit, context, true, 'set');
       if (at instanceof ErrorReply) return at;
       expiresAtMs = at;
     }
@@ -100,6 +102,7 @@ export const set: CommandDefinition = {
     if (!refused) {
       if (options.keepExpiry && old !== undefined) expiresAtMs = old.expiresAtMs;
       else if (options.unit === undefined) expiresAtMs = keyspace.defaultExpiryMs();
+      if (options.keepExpiry && old !== undefined && expiresAtMs !== 0) noteEvents(context, 'set');
       putUnlessExpired(context, key, value, expiresAtMs);
     }
     if (options.returnOld) return oldValue;

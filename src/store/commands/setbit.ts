@@ -1,7 +1,9 @@
 /** SETBIT key offset value */
+
 import { parseInteger } from '../arguments.js';
 import { parseBitOffset } from '../bits.js';
 import type { CommandDefinition } from '../command.js';
+import { noteEvents } from '../noted-events.js';
 import { findString, writeInto } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -42,6 +44,7 @@ export const setbit: CommandDefinition = {
     const at = Math.floor(offset / 8);
     const byte = old?.value.subarray(at, at + 1)[0] ?? 0;
     const mask = 1 << (7 - (offset % 8));
+    if (at < (old?.value.length ?? 0) && (byte & mask) === bit * mask) noteEvents(context, '');
     writeInto(keyspace, args[0]!, old, at, Buffer.from([bit === 1 ? byte | mask : byte & ~mask]));
     return (byte & mask) === 0 ? 0 : 1;
   },

@@ -18,11 +18,11 @@ export const setex: CommandDefinition = {
   isWrite: true,
   valueAfterKey: 2,
   inEventualBuckets: 'write',
-  validate(args) {
-    return checkExpiry(args[1]!, EX, true, 'setex');
+  validate(args, level) {
+    return checkExpiry(args[1]!, EX, true, 'setex', level);
   },
   execute(context, args) {
-    const expiresAtMs = expiryFrom(args[1]!, EX, context.nowMs, true, 'setex');
+    const expiresAtMs = expiryFrom(args[1]!, EX, context, true, 'setex');
     if (expiresAtMs instanceof ErrorReply) return expiresAtMs;
     putUnlessExpired(context, args[0]!, args[2]!, expiresAtMs);
     return OK;

@@ -10,6 +10,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { ScriptHost } from '../../script/library/redis.js';
 import type { LuaValue } from '../../script/values.js';
 import { checkArity } from '../arguments.js';
+import { deriveSeed } from '../collections/picks.js';
 import { Refusal } from '../collections/refusal.js';
 import type { CommandDefinition, ExecutionContext } from '../command.js';
 import { NO_KEYS, slotOfKeys } from '../command-keys.js';
@@ -65,7 +66,7 @@ export function isCalledByScripts(name: string): boolean {
 
 export class ScriptRun implements ScriptHost {
   readonly #call: DecodedCall;
-  readonly #context: ExecutionContext;
+  readonly #context: ExecutionContext & { seed?: number };
   readonly #isReading: boolean;
   readonly #spend: Spend;
   readonly #rights: ScriptRights;
@@ -75,6 +76,7 @@ export class ScriptRun implements ScriptHost {
   readonly #node: ScriptNode | undefined;
   /** Scripts at level 1 have no such limits. */
   readonly #limits: SizeLimits | undefined;
+  #executedCount = 0;
   readonly messages: PublishedMessage[] = [];
   /** The latest command that the script has called, if it is of a higher level than the script's entry. */
   tooEarly: CommandDefinition | undefined;
@@ -184,10 +186,11 @@ export class ScriptRun implements ScriptHost {
   #run(definition: CommandDefinition, args: readonly Buffer[]): Reply {
     const isWalk = WALKS.has(definition.name);
     if (definition.scope !== 'keys' && !isWalk) return failure(NOT_ALLOWED);
-    if (checkArity(definition, args.length) !== undefined) return failure(WRONG_ARITY);
+    if (checkArity(definition, args.length, this.#level) !== undefined) return failure(WRONG_ARITY);
     if (definition.isWrite && this.#isReading) return failure(READ_ONLY);
     const refusal =
-      definition.validate?.(args) ?? (this.#limits && checkKeySizes(definition, args, this.#limits));
+      definition.validate?.(args, this.#level) ??
+      (this.#limits && checkKeySizes(definition, args, this.#limits));
     if (refusal !== undefined) return refusal;
     // Where keys are spread, other groups have some of them.
     if (isWalk) return this.#places.areTogether ? this.#execute(definition, args) : failure(PART_OF_KEYS);
@@ -203,6 +206,8 @@ export class ScriptRun implements ScriptHost {
 
   #execute(definition: CommandDefinition, args: readonly Buffer[]): Reply {
     this.#context.keyspace.commandId = definition.id;
+    // Without a new seed, each RANDOMKEY or SRANDMEMBER of the script would make the same choice.
+    if (this.#level >= 2) this.#context.seed = deriveSeed(this.#context.seed ?? 0, this.#executedCount++);
     try {
       return definition.execute(this.#context, args);
     } catch (error) {

@@ -261,8 +261,8 @@ describe('bad input', () => {
     const logged: unknown[] = [];
     const logger = { ...SILENT_LOGGER, warn: (fields: object) => void logged.push(fields) };
     const client = await (await openServer({ logger })).connect();
-    for (const word of ['PFADD', 'pfadd', 'two words', '\u001b[31m']) await client.command(word, 'a');
-    expect(logged).toEqual([{ command: 'PFADD' }]);
+    for (const word of ['PFDEBUG', 'pfdebug', 'two words', '\u001b[31m']) await client.command(word, 'a');
+    expect(logged).toEqual([{ command: 'PFDEBUG' }]);
   });
 
   it('names an unknown command and the first of its arguments as Redis does', async () => {

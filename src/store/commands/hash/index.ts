@@ -1,4 +1,5 @@
 /** The commands on hashes; their ids are from 200 to 239. */
+
 import type { CommandDefinition } from '../../command.js';
 import { hdel } from './hdel.js';
 import { hexists } from './hexists.js';
@@ -7,6 +8,8 @@ import { hexpireat } from './hexpireat.js';
 import { hexpiretime } from './hexpiretime.js';
 import { hget } from './hget.js';
 import { hgetall } from './hgetall.js';
+import { hgetdel } from './hgetdel.js';
+import { hgetex } from './hgetex.js';
 import { hincrby } from './hincrby.js';
 import { hincrbyfloat } from './hincrbyfloat.js';
 import { hkeys } from './hkeys.js';
@@ -21,6 +24,7 @@ import { hpttl } from './hpttl.js';
 import { hrandfield } from './hrandfield.js';
 import { hscan } from './hscan.js';
 import { hset } from './hset.js';
+import { hsetex } from './hsetex.js';
 import { hsetnx } from './hsetnx.js';
 import { hstrlen } from './hstrlen.js';
 import { httl } from './httl.js';
@@ -53,4 +57,7 @@ export const HASH_COMMANDS: readonly CommandDefinition[] = [
   hexpiretime,
   hpexpiretime,
   hpersist,
+  hgetdel,
+  hgetex,
+  hsetex,
 ];

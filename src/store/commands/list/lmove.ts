@@ -1,8 +1,10 @@
 /** LMOVE source destination LEFT|RIGHT LEFT|RIGHT, and RPOPLPUSH source destination */
+
 import { levelOf } from '../../../base/levels.js';
 import { isWord, SYNTAX_ERROR } from '../../arguments.js';
 import { List, type ListEnd } from '../../collections/list.js';
 import type { CommandDefinition, ExecutionContext } from '../../command.js';
+import { noteEvents } from '../../noted-events.js';
 import type { ErrorReply } from '../../reply.js';
 import { TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
 
@@ -29,15 +31,20 @@ function moveElement(
   // The list has lost its elements. Replicas of level 1 move an empty string then.
   if (popped === undefined && levelOf(context) >= 2) return null;
   const element = popped ?? Buffer.alloc(0);
+  const [pop, push] = [from === 'left' ? 'lpop' : 'rpop', to === 'left' ? 'lpush' : 'rpush'] as const;
   if (key.equals(newKey)) {
     source.push(to, element);
+    noteEvents(context, `${push} ${pop}`);
     source.save();
     return element;
   }
-  source.save();
+  // Redis publishes the event of the destination first.
   const destination = List.open(keyspace, newKey);
   destination.push(to, element);
+  noteEvents(context, push);
   destination.save();
+  noteEvents(context, pop);
+  source.save();
   return element;
 }
 

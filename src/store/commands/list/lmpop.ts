@@ -1,7 +1,9 @@
 /** LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count] */
+
 import { clampToSafe, isWord, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { List, type ListEnd } from '../../collections/list.js';
 import type { CommandDefinition } from '../../command.js';
+import { noteEvents } from '../../noted-events.js';
 import { ErrorReply, NULL_ARRAY } from '../../reply.js';
 import { countedKeys, MOVING_KEYS, WRITES_COLLECTION } from '../../shapes.js';
 import { endOf } from './lmove.js';
@@ -53,13 +55,15 @@ export const lmpop: CommandDefinition = {
     if (wanted instanceof ErrorReply) return 0;
     return wanted.keys.reduce((most, key) => Math.max(most, sizes.count(key, wanted.count)), 0);
   },
-  execute({ keyspace, level }, args) {
+  execute(context, args) {
+    const { keyspace, level } = context;
     const wanted = parse(args);
     if (wanted instanceof ErrorReply) return wanted;
     for (const key of wanted.keys) {
       const list = List.find(keyspace, key);
       if (list === undefined) continue;
       const popped = list.pop(wanted.end, wanted.count, level);
+      if (wanted.end === 'right') noteEvents(context, 'rpop');
       list.save();
       return [key, popped];
     }

@@ -1,6 +1,8 @@
 /** SMOVE source destination member */
+
 import { MemberSet } from '../../collections/member-set.js';
 import type { CommandDefinition } from '../../command.js';
+import { noteEvents } from '../../noted-events.js';
 import { TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
 
 export const smove: CommandDefinition = {
@@ -16,7 +18,8 @@ export const smove: CommandDefinition = {
   syntax: 'source destination member',
   complexity: 'O(1)',
   keyAccess: ['both', 'write'],
-  execute({ keyspace }, args) {
+  execute(context, args) {
+    const { keyspace } = context;
     const [key, newKey, member] = args as readonly [Buffer, Buffer, Buffer];
     const source = MemberSet.find(keyspace, key);
     if (source === undefined) return 0;
@@ -24,7 +27,9 @@ export const smove: CommandDefinition = {
     MemberSet.find(keyspace, newKey);
     if (key.equals(newKey)) return source.has(member) ? 1 : 0;
     if (!source.remove(member)) return 0;
+    noteEvents(context, 'srem');
     source.save();
+    noteEvents(context, 'sadd');
     const destination = MemberSet.open(keyspace, newKey);
     if (destination.add(member)) destination.save();
     return 1;

@@ -1,7 +1,10 @@
 /** Commands that ask for single members of a sorted set, or remove them. */
+
+import { levelOf } from '../../../base/levels.js';
+import { isWord, SYNTAX_ERROR, wrongArgumentCount } from '../../arguments.js';
 import { SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition } from '../../command.js';
-import { DoubleReply, type Reply } from '../../reply.js';
+import type { CommandDefinition, ExecutionContext } from '../../command.js';
+import { DoubleReply, NULL_ARRAY, type Reply } from '../../reply.js';
 import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
 
 const READS: Pick<CommandDefinition, 'flags' | 'category'> = {
@@ -81,18 +84,30 @@ export const zmscore: CommandDefinition = {
   },
 };
 
+function findRank(context: ExecutionContext, args: readonly Buffer[], command: CommandDefinition): Reply {
+  if (args.length > (levelOf(context) >= 2 ? 3 : 2)) return wrongArgumentCount(command.name);
+  const [key, member, option] = args as readonly [Buffer, Buffer, Buffer?];
+  if (option !== undefined && !isWord(option, 'WITHSCORE')) return SYNTAX_ERROR;
+  const set = SortedSet.find(context.keyspace, key);
+  const ascending = set?.rankOf(member);
+  if (set === undefined || ascending === undefined) return option === undefined ? null : NULL_ARRAY;
+  const rank = command === zrank ? ascending : set.size - 1 - ascending;
+  return option === undefined ? rank : [rank, scoreReply(set, member)];
+}
+
 export const zrank: CommandDefinition = {
   ...ONE_KEY,
   ...READS_COLLECTION,
   ...READS,
   name: 'zrank',
   id: 326,
-  arity: 3,
+  arity: -3,
+  firstLevelArity: 3,
   since: '2.0.0',
   summary: 'Returns how many members come before this one.',
-  syntax: 'key member',
+  syntax: 'key member [WITHSCORE]',
   complexity: 'O(log N) for N members',
-  execute: ({ keyspace }, args) => SortedSet.find(keyspace, args[0]!)?.rankOf(args[1]!) ?? null,
+  execute: (context, args) => findRank(context, args, zrank),
 };
 
 export const zrevrank: CommandDefinition = {
@@ -101,14 +116,11 @@ export const zrevrank: CommandDefinition = {
   ...READS,
   name: 'zrevrank',
   id: 327,
-  arity: 3,
+  arity: -3,
+  firstLevelArity: 3,
   since: '2.0.0',
   summary: 'Returns how many members come after this one.',
-  syntax: 'key member',
+  syntax: 'key member [WITHSCORE]',
   complexity: 'O(log N) for N members',
-  execute({ keyspace }, args) {
-    const set = SortedSet.find(keyspace, args[0]!);
-    const rank = set?.rankOf(args[1]!);
-    return rank === undefined ? null : set!.size - 1 - rank;
-  },
+  execute: (context, args) => findRank(context, args, zrevrank),
 };

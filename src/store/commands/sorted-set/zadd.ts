@@ -1,9 +1,11 @@
 /** ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...], and ZINCRBY key increment member */
+
 import { isWord, NOT_A_FLOAT, SYNTAX_ERROR } from '../../arguments.js';
 import { refusalOfNames } from '../../collections/collection.js';
 import { parseScore } from '../../collections/scores.js';
 import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
 import type { CommandDefinition, KeySpace } from '../../command.js';
+import { noteEvents } from '../../noted-events.js';
 import { DoubleReply, ErrorReply, type Reply } from '../../reply.js';
 import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
 
@@ -109,9 +111,11 @@ export const zadd: CommandDefinition = {
   syntax: 'key [NX|XX] [GT|LT] [CH] [INCR] (score member)...',
   complexity: 'O(log N) for each member, in a set of N members',
   validate: check,
-  execute({ keyspace }, args) {
+  execute(context, args) {
     const addition = parse(args);
-    return addition instanceof ErrorReply ? addition : add(keyspace, args[0]!, addition);
+    if (addition instanceof ErrorReply) return addition;
+    if (addition.options.has('INCR')) noteEvents(context, 'zincr');
+    return add(context.keyspace, args[0]!, addition);
   },
 };
 

@@ -1,8 +1,10 @@
 /** ZPOPMIN key [count], ZPOPMAX key [count], ZMPOP numkeys key [key ...] MIN|MAX [COUNT count] */
+
 import { FIRST_LEVEL } from '../../../base/levels.js';
 import { clampToSafe, isWord, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
 import type { CommandDefinition } from '../../command.js';
+import { noteEvents } from '../../noted-events.js';
 import { DoubleReply, ErrorReply, NULL_ARRAY } from '../../reply.js';
 import { countedKeys, MOVING_KEYS, ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
 import { membersReply } from './zrange.js';
@@ -110,12 +112,14 @@ export const zmpop: CommandDefinition = {
     if (wanted instanceof ErrorReply) return 0;
     return wanted.keys.reduce((most, key) => Math.max(most, sizes.count(key, wanted.count)), 0);
   },
-  execute({ keyspace, level }, args) {
+  execute(context, args) {
+    const { keyspace, level } = context;
     const wanted = parse(args);
     if (wanted instanceof ErrorReply) return wanted;
     for (const key of wanted.keys) {
       const set = SortedSet.find(keyspace, key);
       if (set === undefined) continue;
+      if (wanted.isReverse) noteEvents(context, 'zpopmax');
       const members = pop(set, wanted.isReverse, wanted.count, level);
       return [key, members.map(({ member, score }) => [member, new DoubleReply(score)])];
     }

@@ -1,6 +1,6 @@
 /**
- * How far a group has read in its stream: `entries-read` and `lag` of XINFO. Both follow from counters, as in Redis 7.0, and are unknown where
- * deleted entries may lie in between.
+ * How far a group has read in its stream: `entries-read` and `lag` of XINFO. Both follow from counters, as in Redis 8, and are unknown where
+ * deleted entries may lie in between. Level 1 counts as Redis 7.0 does, where trimmed entries that a group has not read stay in its lag forever.
  */
 import type { Stream } from '../../collections/stream.js';
 import { type StreamGroup, UNKNOWN } from '../../collections/stream-group.js';
@@ -11,8 +11,10 @@ export class Progress {
   readonly #firstId: StreamId;
   /** True: XDEL has removed an entry behind the first one. */
   readonly #hasGaps: boolean;
+  readonly #seesTrims: boolean;
 
-  constructor(stream: Stream) {
+  constructor(stream: Stream, level: number) {
+    this.#seesTrims = level >= 2;
     this.#stream = stream;
     this.#firstId = stream.firstId;
     this.#hasGaps = stream.length > 0 && stream.maxDeletedId >= this.#firstId;
@@ -34,15 +36,20 @@ export class Progress {
 
   /** The group has delivered its next entry. */
   advance(group: StreamGroup, id: StreamId): void {
-    const isCounted = group.entriesRead !== UNKNOWN && !this.#hasGapsFrom(id);
+    const isNext = this.#seesTrims
+      ? group.lastId >= this.#firstId && !this.#hasGapsFrom(group.lastId)
+      : !this.#hasGapsFrom(id);
+    const isCounted = group.entriesRead !== UNKNOWN && isNext;
     group.entriesRead = isCounted ? group.entriesRead + 1n : this.addedThrough(id);
     group.lastId = id;
   }
 
   /** Entries that the group has not delivered yet; undefined: their number is unknown. */
   lagOf({ entriesRead, lastId }: StreamGroup): bigint | undefined {
-    const { entriesAdded } = this.#stream;
+    const { entriesAdded, length } = this.#stream;
     if (entriesAdded === 0n) return 0n;
+    if (this.#seesTrims && (length === 0 || (lastId < this.#firstId && !this.#hasGaps)))
+      return BigInt(length);
     const read =
       entriesRead !== UNKNOWN && !this.#hasGapsFrom(lastId) ? entriesRead : this.addedThrough(lastId);
     return read === UNKNOWN ? undefined : entriesAdded - read;

@@ -20,9 +20,10 @@ import {
   parseStart,
   type StreamId,
 } from '../../collections/stream-id.js';
-import type { CommandDefinition } from '../../command.js';
+import type { CommandDefinition, ExecutionContext } from '../../command.js';
 import { ErrorReply, type Reply } from '../../reply.js';
 import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { seeConsumer } from './consumers.js';
 import { estimatePending } from './estimates.js';
 import { errorIn, invalid, noKeyOrGroup } from './replies.js';
 
@@ -49,14 +50,16 @@ class Claims {
   readonly #stream: Stream;
   readonly #group: StreamGroup;
   readonly #terms: Terms;
+  readonly #context: ExecutionContext;
   readonly #nowMs: number;
   #owner: number | undefined;
 
-  constructor(stream: Stream, group: StreamGroup, terms: Terms, nowMs: number) {
+  constructor(stream: Stream, group: StreamGroup, terms: Terms, context: ExecutionContext) {
     this.#stream = stream;
     this.#group = group;
     this.#terms = terms;
-    this.#nowMs = nowMs;
+    this.#context = context;
+    this.#nowMs = context.nowMs;
   }
 
   takeIfIdle({ id, deliveredAtMs, deliveries }: PendingEntry): void {
@@ -66,7 +69,7 @@ class Claims {
 
   take(id: StreamId, deliveriesSoFar: bigint): void {
     const { consumerName, isIdAlone, deliveries } = this.#terms;
-    this.#owner ??= this.#group.see(consumerName, this.#nowMs).number;
+    this.#owner ??= seeConsumer(this.#context, this.#stream, this.#group, consumerName).number;
     this.#group.putPending({
       id,
       owner: this.#owner,
@@ -160,7 +163,8 @@ export const xclaim: CommandDefinition = {
     const atMs = Math.max(0, Math.round(delivered.atMs + aheadMs));
     return { definition: xclaim, args: args.with(delivered.index, integerText(atMs)) };
   },
-  execute({ keyspace, nowMs }, args) {
+  execute(context, args) {
+    const { keyspace } = context;
     const stream = Stream.find(keyspace, args[0]!);
     const group = stream?.group(args[1]!);
     if (stream === undefined || group === undefined) return noKeyOrGroup(args[0]!, args[1]!);
@@ -170,7 +174,7 @@ export const xclaim: CommandDefinition = {
       group.lastId = claim.lastId;
       group.save();
     }
-    const claims = new Claims(stream, group, claim, nowMs);
+    const claims = new Claims(stream, group, claim, context);
     for (const id of claim.ids) {
       const pending = group.pending(id);
       if (!stream.has(id)) group.acknowledge(id);
@@ -221,13 +225,14 @@ export const xautoclaim: CommandDefinition = {
     if (search instanceof ErrorReply) return 0;
     return Math.min(search.count * ATTEMPTS, estimatePending(sizes, args[0]!, args[1]!));
   },
-  execute({ keyspace, nowMs }, args) {
+  execute(context, args) {
+    const { keyspace } = context;
     const search = parseSearch(args);
     if (search instanceof ErrorReply) return search;
     const stream = Stream.find(keyspace, args[0]!);
     const group = stream?.group(args[1]!);
     if (stream === undefined || group === undefined) return noKeyOrGroup(args[0]!, args[1]!);
-    const claims = new Claims(stream, group, search, nowMs);
+    const claims = new Claims(stream, group, search, context);
     const lost: Reply[] = [];
     let [next] = group.pendingRange(search.start, MAX_ID, 1);
     for (let left = search.count * ATTEMPTS; next !== undefined && left > 0; left--) {

@@ -3,6 +3,7 @@
  *
  * Departure: there is no radix tree. `radix-tree-keys` is the number of blocks (`collections/stream.ts`), and `radix-tree-nodes` one more.
  */
+import { FIRST_LEVEL } from '../../../base/levels.js';
 import {
   clampToSafe,
   isWord,
@@ -78,7 +79,7 @@ function fullGroup(group: StreamGroup, progress: Progress, count: number): Reply
   });
 }
 
-function describeStream({ keyspace }: ExecutionContext, args: readonly Buffer[]): Reply {
+function describeStream({ keyspace, level = FIRST_LEVEL }: ExecutionContext, args: readonly Buffer[]): Reply {
   const stream = Stream.find(keyspace, args[1]!);
   if (stream === undefined) return NO_SUCH_KEY;
   const [full, option, word, ...others] = args.slice(2);
@@ -95,7 +96,7 @@ function describeStream({ keyspace }: ExecutionContext, args: readonly Buffer[])
   const given = hasCount ? parseInteger(word) : DEFAULT_COUNT;
   if (given === undefined) return NOT_AN_INTEGER;
   const count = given < 0 ? DEFAULT_COUNT : clampToSafe(given) || Number.POSITIVE_INFINITY;
-  const progress = new Progress(stream);
+  const progress = new Progress(stream, level);
   return mapOf({
     ...countersOf(stream),
     entries: stream.range(0n, MAX_ID, count).map(entryReply),
@@ -103,10 +104,10 @@ function describeStream({ keyspace }: ExecutionContext, args: readonly Buffer[])
   });
 }
 
-function describeGroups({ keyspace }: ExecutionContext, args: readonly Buffer[]): Reply {
+function describeGroups({ keyspace, level = FIRST_LEVEL }: ExecutionContext, args: readonly Buffer[]): Reply {
   const stream = Stream.find(keyspace, args[1]!);
   if (stream === undefined) return NO_SUCH_KEY;
-  const progress = new Progress(stream);
+  const progress = new Progress(stream, level);
   return stream.groups().map((group) =>
     mapOf({
       name: group.name,

@@ -4,13 +4,15 @@
  * `execute` never waits. When it answers a null array it has changed nothing: as in Redis 7.0, a consumer is created when it is first served.
  */
 
+import { levelOf } from '../../../base/levels.js';
 import { refusalOfNames } from '../../collections/collection.js';
 import { Stream } from '../../collections/stream.js';
 import type { StreamGroup } from '../../collections/stream-group.js';
 import { idText, MAX_ID, type StreamId } from '../../collections/stream-id.js';
-import type { CommandDefinition } from '../../command.js';
+import type { CommandDefinition, ExecutionContext } from '../../command.js';
 import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../reply.js';
 import { MOVING_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { seeConsumer } from './consumers.js';
 import { estimateRead } from './estimates.js';
 import { Progress } from './progress.js';
 import { keysOfRead, parseReadRequest, type ReadRequest } from './read-request.js';
@@ -22,12 +24,13 @@ function deliverNew(
   stream: Stream,
   group: StreamGroup,
   request: ReadRequest,
-  nowMs: number,
+  context: ExecutionContext,
 ): Reply[] | undefined {
+  const { nowMs } = context;
   const entries = stream.range(group.lastId + 1n, MAX_ID, request.count);
   if (entries.length === 0) return undefined;
-  const owner = group.see(request.group!.consumer, nowMs).number;
-  const progress = new Progress(stream);
+  const owner = seeConsumer(context, stream, group, request.group!.consumer).number;
+  const progress = new Progress(stream, levelOf(context));
   for (const { id } of entries) {
     progress.advance(group, id);
     if (!request.skipsPending) group.putPending({ id, owner, deliveredAtMs: nowMs, deliveries: 1n });
@@ -41,10 +44,11 @@ function deliverAgain(
   stream: Stream,
   group: StreamGroup,
   request: ReadRequest,
-  nowMs: number,
+  context: ExecutionContext,
   after: StreamId,
 ): Reply[] {
-  const consumer = group.see(request.group!.consumer, nowMs);
+  const { nowMs } = context;
+  const consumer = seeConsumer(context, stream, group, request.group!.consumer);
   return group.pendingRange(after + 1n, MAX_ID, request.count, { consumer }).map((pending) => {
     const fields = stream.fieldsOf(pending.id);
     if (fields !== undefined)
@@ -73,7 +77,8 @@ export const xreadgroup: CommandDefinition = {
   },
   waitingOf: (args) => waitingOfGroupRead(args, quoinWokenRead),
   estimateElements: (sizes, args) => estimateRead(sizes, parseReadRequest(args, true)),
-  execute({ keyspace, nowMs }, args) {
+  execute(context, args) {
+    const { keyspace } = context;
     const request = parseReadRequest(args, true);
     if (request instanceof ErrorReply) return request;
     const { name } = request.group!;
@@ -91,8 +96,8 @@ export const xreadgroup: CommandDefinition = {
       const id = request.ids[n];
       const entries =
         typeof id === 'bigint'
-          ? deliverAgain(stream, group, request, nowMs, id)
-          : deliverNew(stream, group, request, nowMs);
+          ? deliverAgain(stream, group, request, context, id)
+          : deliverNew(stream, group, request, context);
       if (entries !== undefined) found.push([request.keys[n]!, entries]);
     }
     return found.length === 0 ? NULL_ARRAY : new NestedMapReply(found);
