@@ -2,7 +2,9 @@
  * Calls on one key, each in the words of both protocols: as a request that is pipelined over the Redis protocol, and as one of HTTP. A call holds
  * copies of what the application has handed over, since it may be sent again.
  */
+
 import { QuoinError } from '../base/errors.js';
+import { toExpiryDate } from '../base/expiry-date.js';
 import { LIMITS } from '../base/limits.js';
 import { slotOf } from '../base/slots.js';
 import { type Bytes, type Entry, ownBytes } from './bucket.js';
@@ -172,7 +174,7 @@ export class EntryCall extends ReadingCall<Entry | undefined> {
     if (typeof value === 'number') return TOO_LONG;
     if (!Buffer.isBuffer(value) || typeof version !== 'number' || typeof expiresAtMs !== 'number')
       throw unexpected();
-    return { value, version, expiresAt: expiresAtMs === 0 ? undefined : new Date(expiresAtMs) };
+    return { value, version, expiresAt: toExpiryDate(expiresAtMs) };
   }
 
   resultOfAnswer(answer: HttpAnswer): Entry | undefined {

@@ -1,4 +1,5 @@
 /** Parts of requests on keys as `docs/http.md` has them, and of their answers. */
+import { toExpiryDate } from '../base/expiry-date.js';
 import { unexpectedAnswer } from './call.js';
 import type { HttpAnswer } from './exchange.js';
 
@@ -30,8 +31,7 @@ export function versionOf({ headers }: HttpAnswer): number {
 }
 
 export function expiryOf({ headers }: HttpAnswer): Date | undefined {
-  const expiresAtMs = headers['quoin-expires-at'];
-  return expiresAtMs === undefined ? undefined : new Date(Number(expiresAtMs));
+  return toExpiryDate(Number(headers['quoin-expires-at'] ?? 0));
 }
 
 /** Bytes in JSON: as text where that gives the same bytes again. */

@@ -1,5 +1,7 @@
 /** A bucket handle over an embedded node: each method is one internal command. */
+
 import { type ErrorCode, invariant, QuoinError } from '../base/errors.js';
+import { toExpiryDate } from '../base/expiry-date.js';
 import { rangeOf, restOfRange } from '../base/key-range.js';
 import {
   checkOptions,
@@ -150,7 +152,7 @@ export class EmbeddedBucket extends BucketMethods {
     return {
       value: bytesOf(value),
       version: numberOf(version),
-      expiresAt: expiry === 0 ? undefined : new Date(expiry),
+      expiresAt: toExpiryDate(expiry),
     };
   }
 

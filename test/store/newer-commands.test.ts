@@ -1,5 +1,6 @@
 /** Behaviour of level 2 that Debian's Redis 7.0 cannot show. Replies and events are those of Redis 8.8. */
 import { describe, expect, test } from 'vitest';
+import { toExpiryDate } from '../../src/base/expiry-date.js';
 import { THIS_RELEASE } from '../../src/base/levels.js';
 import { NodeLevel } from '../../src/base/node-level.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
@@ -128,6 +129,10 @@ test('ZRANK and ZREVRANK return the score with WITHSCORE from level 2 on', () =>
 
 describe('an expiry beyond the safe integers', () => {
   const MAX = Number.MAX_SAFE_INTEGER;
+
+  test('is a valid date for clients', () => {
+    expect(toExpiryDate(MAX)?.getUTCFullYear()).toBe(275_760);
+  });
 
   test.each([
     `set k v PX ${MAX}`,
