@@ -195,7 +195,7 @@ export const LIMITS = {
   maxRecordsOutsideSlabs: 65_536,
   /** Applied writes held in memory before they are written back to a disk engine; past it writes wait. */
   maxLedgerBytes: 128 * MIB,
-  /** Pages of key orders that a node keeps in memory, for all buckets together: enough for about a million short keys. */
+  /** Pages of key orders that a node keeps in memory, for all buckets together: each takes about 2 kB, and has up to 250 keys. */
   maxCachedOrderBytes: 16 * MIB,
   /** Applied writes are checkpointed when the log has grown by this much, which keeps the replay after a crash short. */
   checkpointLogBytes: 256 * MIB,

@@ -268,6 +268,28 @@ test('a page that is changed in place has the bytes of one that is written in or
   );
 });
 
+test('a page finds the same places and keys after any earlier searches and changes', () => {
+  const random = seededRandom(9);
+  const drawKey = (): Buffer =>
+    Buffer.from(
+      Array.from({ length: Math.floor(random() * 6) }, () => [0, 1, 255][Math.floor(random() * 3)]!),
+    );
+  const page = new KeyPage(1);
+  for (let step = 0; step < 5000; step++) {
+    const key = drawKey();
+    const place = page.find(key);
+    const loaded = new KeyPage(1, page.view());
+    const index = place.index + (step % 3);
+    if (index < page.count && !page.keyAt(index).equals(loaded.keyAt(index)))
+      expect.fail(`key ${index} differs`);
+    const fromStart = loaded.find(key);
+    if (JSON.stringify(place) !== JSON.stringify(fromStart)) expect(place).toEqual(fromStart);
+    if (!place.isFound) page.insert(place, key, step);
+    else if (random() < 0.5) page.remove(place, key);
+  }
+  expect(page.count).toBeGreaterThan(100);
+});
+
 describe('a tree that was asked for a rank', () => {
   test.each([
     ['all', 2 ** 24],

@@ -13,10 +13,13 @@
 import { varintBytes, writeVarint } from '../../base/bytes.js';
 import { copyBytes, countSharedBytes } from '../../base/short-bytes.js';
 import type { OrderVisitor } from '../types.js';
+import { Bookmark } from './bookmark.js';
 
 /** A page's buffer grows by this much more than it needs. */
 const SPARE_BYTES = 256;
-const OBJECT_BYTES = 400;
+const OBJECT_BYTES = 700;
+/** A search that has passed this many entries moves the bookmark. */
+const BOOKMARK_DISTANCE = 8;
 /** The lists of an inner page's children and their counts take up to this many times the bytes of its entries. */
 const LIST_FACTOR = 4;
 const NO_KEY = Buffer.alloc(0);
@@ -37,7 +40,7 @@ export interface Place {
 
 /** Where `readVarint` has stopped. A search reads hundreds of integers, so it does not create a reader. */
 let position = 0;
-/** The positions of the entries that `keyAt` has passed. */
+/** The positions of the entries that `#readKey` has passed. */
 const passed: number[] = [];
 
 function readVarint(bytes: Buffer, at: number): number {
@@ -68,6 +71,7 @@ export class KeyPage {
   /** For the tree: the number of keys below each child. Every change of the page resets it. */
   childCounts: number[] | undefined;
   #bytes: Buffer;
+  readonly #bookmark = new Bookmark();
   #children: readonly number[] | undefined;
 
   /** Copies the stored bytes. */
@@ -109,17 +113,22 @@ export class KeyPage {
   }
 
   find(key: Buffer): Place {
+    const bookmark = this.#bookmark;
+    const matched = bookmark.match(key);
+    return matched < 0
+      ? this.#search(key, 0, 0, 0, 0)
+      : this.#search(key, matched, bookmark.before, bookmark.at, bookmark.index);
+  }
+
+  /** Searches from the entry with this position and index on. The key shares `matched` bytes with the entry at `before`. */
+  #search(key: Buffer, matched: number, before: number, at: number, index: number): Place {
     const bytes = this.#bytes;
     const { sizeBytes } = this;
-    /** Bytes that the key shares with the entry before. */
-    let matched = 0;
-    let before = -1;
-    let index = 0;
-    let at = 0;
+    const firstIndex = index;
+    let isFound = false;
     let sharedAfter = 0;
     for (; at < sizeBytes; before = at, at = skipEntry(bytes, at), index++) {
-      let shared = bytes[at]!;
-      if (shared >= 0x80) shared = readVarint(bytes, at);
+      const shared = bytes[at]! < 0x80 ? bytes[at]! : readVarint(bytes, at);
       if (shared > matched) continue;
       if (shared < matched) {
         sharedAfter = shared;
@@ -132,36 +141,41 @@ export class KeyPage {
       let same = 0;
       while (same < most && bytes[start + same] === key[matched + same]) same++;
       const reached = matched + same;
-      if (same === length && reached === key.length) {
-        const child = readVarint(bytes, start + length);
-        return { isFound: true, index, at, child, sharedBefore: matched, sharedAfter: reached };
-      }
-      if (same < length && (reached === key.length || bytes[start + same]! > key[reached]!)) {
+      if (reached === key.length || (same < length && bytes[start + same]! > key[reached]!)) {
+        isFound = same === length;
         sharedAfter = reached;
         break;
       }
       matched = reached;
     }
-    const child = before < 0 ? 0 : this.#readChild(before);
-    return { isFound: false, index, at, child, sharedBefore: matched, sharedAfter };
+    if (index - firstIndex >= BOOKMARK_DISTANCE) this.#bookmark.set(key, matched, before, at, index);
+    const child = isFound || index > 0 ? this.#readChild(isFound ? at : before) : 0;
+    return { isFound, index, at, child, sharedBefore: matched, sharedAfter };
   }
 
   keyAt(index: number): Buffer {
+    const { at, index: first } = this.#bookmark;
+    return (
+      (at > 0 && first <= index ? this.#readKey(index, first, at) : undefined) ?? this.#readKey(index, 0, 0)!
+    );
+  }
+
+  /** Reads a key from the entries that begin with `first`, which is at position `at`. Returns undefined when it needs earlier ones. */
+  #readKey(index: number, first: number, at: number): Buffer | undefined {
     const bytes = this.#bytes;
-    let at = 0;
-    for (let i = 0; i < index; i++, at = skipEntry(bytes, at)) passed[i] = at;
-    passed[index] = at;
+    for (let i = 0; i < index - first; i++, at = skipEntry(bytes, at)) passed[i] = at;
+    passed[index - first] = at;
     let missing = readVarint(bytes, at) + readVarint(bytes, position);
     const key = Buffer.allocUnsafe(missing);
     // The key is filled from its end: each earlier entry that shares less has the bytes before.
-    for (let i = index; missing > 0; i--) {
+    for (let i = index - first; i >= 0 && missing > 0; i--) {
       const shared = readVarint(bytes, passed[i]!);
       if (shared >= missing) continue;
       readVarint(bytes, position);
       copyBytes(bytes, position, position + missing - shared, key, shared);
       missing = shared;
     }
-    return key;
+    return missing === 0 || this.#bookmark.copyPrefix(key, missing) ? key : undefined;
   }
 
   /** Visits the keys from `from` on. Returns false when the visitor has stopped the walk. */
@@ -279,6 +293,7 @@ export class KeyPage {
     }
     if (end < this.sizeBytes) this.#bytes.copyWithin(start + length, end, this.sizeBytes);
     this.sizeBytes = sizeBytes;
+    if (start < this.#bookmark.at) this.#bookmark.at = 0;
     this.#children = undefined;
     this.childCounts = undefined;
   }
