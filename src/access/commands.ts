@@ -35,8 +35,8 @@ const OF_EVERY_USER: ReadonlySet<string> = new Set([
 const OF_NEW_USERS =
   /^(select|asking|readonly|readwrite|command(\|.*)?|client\|set(info|name)|cluster\|(info|keyslot|myid|nodes|shards|slots))$/;
 
-/** It reads the values of all keys. */
-const READS_ALL_KEYS = 'quoin.backup';
+/** These reveal the values of all keys. */
+const READS_ALL_KEYS: ReadonlySet<string> = new Set(['monitor', 'quoin.backup']);
 
 /** Access to the keys of commands that are not the store's; default: to read. */
 const KEY_ACCESS: Readonly<Record<string, CommandDefinition['keyAccess']>> = {
@@ -48,9 +48,9 @@ const KEY_ACCESS: Readonly<Record<string, CommandDefinition['keyAccess']>> = {
   evalsha: ['both'],
 };
 
-/** Changes of the cluster, its users and this node. The audit log records them, and flushes. */
+/** Changes of the cluster, its users and this node, and reads of all data. The audit log records them, and flushes. */
 const AUDITED =
-  /^(acl\|(deluser|setuser)|client\|(kill|pause)|config\|set|shutdown|quoin\.(backup|(bucket|cluster)\|.*))$/;
+  /^(acl\|(deluser|setuser)|client\|(kill|pause)|config\|set|monitor|shutdown|quoin\.(backup|(bucket|cluster)\|.*))$/;
 
 /** The arguments of a command that are channels. */
 export interface ChannelArguments {
@@ -101,7 +101,7 @@ const TABLE: readonly (readonly [categories: string, commands: string])[] = [
   ['connection fast', 'asking auth echo hello ping quit readonly readwrite reset select'],
   [
     'connection slow',
-    'command command(count docs getkeys getkeysandflags help info list) wait ' +
+    'command command(count docs getkeys getkeysandflags help info list) wait waitaof ' +
       'client(caching errors getname getredir help id info no-touch node quorum reply setinfo setname tracking trackinginfo)',
   ],
   ['connection slow admin dangerous', 'client(kill list no-evict pause unblock unpause)'],
@@ -114,7 +114,7 @@ const TABLE: readonly (readonly [categories: string, commands: string])[] = [
   ['slow keyspace', 'object(help)'],
   ['slow stream', 'xgroup(help) xinfo(help)'],
   ['fast', 'time'],
-  ['fast admin dangerous', 'role'],
+  ['fast admin dangerous', 'lastsave role'],
   ['slow dangerous', 'info'],
   ['slow scripting', 'eval evalsha eval_ro evalsha_ro script(exists flush help kill load)'],
   ['slow scripting', 'function(help list)'],
@@ -124,12 +124,13 @@ const TABLE: readonly (readonly [categories: string, commands: string])[] = [
     'slow',
     'quoin.call acl(cat genpass help whoami) memory(doctor help malloc-stats purge stats) ' +
       'cluster(countkeysinslot getkeysinslot help info keyslot links myid nodes shards slots) ' +
-      'config(help) latency(help) pubsub(help) slowlog(help)',
+      'config(help) latency(help) module(help) pubsub(help) slowlog(help)',
   ],
   [
     'slow admin dangerous',
     'acl(deluser dryrun getuser list load log save setuser users) config(get resetstat rewrite set) ' +
       'debug debug(sleep) latency(doctor graph histogram history latest reset) shutdown slowlog(get len reset) ' +
+      'module(list load loadex unload) monitor ' +
       'cluster(addslots addslotsrange bumpepoch count-failure-reports delslots delslotsrange failover flushslots ' +
       'forget meet replicas replicate reset saveconfig set-config-epoch setslot slaves) ' +
       'quoin.bucket(create drop update) quoin.cluster(failover move pause raise-level rebalance remove replace reshard) quoin.backup quoin.supervisor',
@@ -195,7 +196,7 @@ function add(
       isOfEveryUser: OF_EVERY_USER.has(name),
       isOfNewUsers: OF_NEW_USERS.test(name),
       isFlush,
-      readsAllKeys: name === READS_ALL_KEYS,
+      readsAllKeys: READS_ALL_KEYS.has(name),
       isAudited: isFlush || AUDITED.test(name),
       keyAccess,
       readsAnyKey,

@@ -228,6 +228,10 @@ export class Rights {
     );
   }
 
+  get hasAllChannels(): boolean {
+    return this.#sets.some((set) => set.allChannels);
+  }
+
   /** Returns whether the user has read access to this key, whatever its commands are. */
   mayRead(bucket: string, key: Buffer): boolean {
     return this.#sets.some((set) => set.hasBucket(bucket) && set.hasKey(key, READS));

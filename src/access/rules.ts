@@ -5,6 +5,7 @@
  * the first `bucket:`, as a user of Redis may use all databases.
  */
 import { CATEGORIES, rightsNamed } from './commands.js';
+import { isRedisName } from './redis-names.js';
 import { parseKeyPattern } from './rights.js';
 import { NO_PERMISSIONS, newUser, type Permissions, type UserDescription } from './user.js';
 
@@ -35,7 +36,9 @@ function commandRule(permissions: Permissions, rule: string): Outcome<Permission
   const isKnown = name.startsWith('@')
     ? name === '@all' || (CATEGORIES as readonly string[]).includes(name.slice(1))
     : rightsNamed(name).length > 0;
-  if (!isKnown) return UNKNOWN_COMMAND;
+  if (/^\+select\|\d+$/i.test(rule))
+    return 'SELECT cannot be limited to an argument; name the buckets instead, as in bucket:db1';
+  if (!isKnown && !isRedisName(name)) return UNKNOWN_COMMAND;
   return { ...permissions, commands: withCommand(permissions.commands, rule.charAt(0) + name) };
 }
 
@@ -99,7 +102,7 @@ export function applyRule(user: UserDescription, rule: string): Outcome<UserDesc
   if (word === 'on') return { ...user, enabled: true };
   if (word === 'off') return { ...user, enabled: false };
   if (word === 'clearselectors') return { ...user, selectors: [] };
-  // These two concern the payloads of RESTORE, which Quoin does not have.
+  // Quoin always checks the payloads of RESTORE.
   if (word === 'sanitize-payload' || word === 'skip-sanitize-payload') return user;
   if (rule.startsWith('(')) {
     const selector = selectorOf(rule.slice(1, -1));

@@ -195,8 +195,15 @@ export class Node implements NodeServer {
   counters(): NodeCounters {
     const log = this.#resources.log.statistics();
     const peers = this.#parts.peers.statistics();
+    const bounds = this.eventualStatistics()?.bounds;
     let entriesApplied = 0;
-    for (const replica of this.#parts.logs.allData()) entriesApplied += replica.entriesApplied;
+    let expiredKeys = 0;
+    let evictedKeys = bounds === undefined ? 0 : bounds.removed + bounds.obeyed;
+    for (const replica of this.#parts.logs.allData()) {
+      entriesApplied += replica.entriesApplied;
+      expiredKeys += replica.machine.feed.expiredKeys;
+      evictedKeys += replica.machine.feed.evictedKeys;
+    }
     return {
       startedAtMs: this.#life.startedAtMs,
       commandsProcessed: this.#parts.router.requests,
@@ -204,6 +211,8 @@ export class Node implements NodeServer {
       reads: this.#parts.router.reads,
       writes: this.#parts.router.writes,
       entriesApplied,
+      expiredKeys,
+      evictedKeys,
       ...this.#parts.damage.counters(),
       scrubbedBytes: this.#parts.scrubber.scrubbedBytes,
       elections: this.#parts.leaders.elections,

@@ -48,6 +48,9 @@ export interface NodeCounters {
   readonly reads: number;
   readonly writes: number;
   readonly entriesApplied: number;
+  /** Keys that the replicas on this node have removed because of their TTL, and because of the bounds of their bucket. */
+  readonly expiredKeys: number;
+  readonly evictedKeys: number;
   /** Slots that were copied again from other members of their groups, and are durable. */
   readonly slotsRepaired: number;
   /** Slots that are still to be copied. This node answers no requests for them. */

@@ -27,7 +27,7 @@ export interface KeyUse {
 }
 
 /** Gets a key of a walk, whose value is not read. Returns false to stop. */
-export type KeyVisitor = (token: number, key: Buffer, version: number) => boolean;
+export type KeyVisitor = (token: number, key: Buffer, version: number, expiresAtMs?: number) => boolean;
 
 /** One bucket's keys from a command's point of view: expired keys are absent. The state machine assigns versions. */
 export interface KeySpace {
@@ -63,6 +63,8 @@ export interface KeySpace {
   keyCountInSlot(slot: number): number;
   /** Removes every key of this group. */
   clear(): void;
+  /** Like `clear`, but each key is removed as by DEL, which takes longer and can be undone. */
+  removeEachKey?(): void;
   /** The version for the command's writes. */
   readonly version: number;
   /** The command that runs, for clients that are told of changes. */

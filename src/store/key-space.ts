@@ -285,7 +285,9 @@ export class BucketKeySpace implements KeySpace {
   applyEffect({ key, record, change }: Effect): void {
     if (record === undefined) this.uninstall(key);
     else this.install(key, record.value, this.version, record.expiresAtMs);
-    if (change === undefined || !this.#feed.isKept) return;
+    if (change === undefined) return;
+    this.#feed.countChange(this.bucket.id, change.type);
+    if (!this.#feed.isKept) return;
     this.commandId = change.commandId;
     this.#noteChange(change.type, this.tokenOf(key), key, record?.value, record?.expiresAtMs);
   }
@@ -359,6 +361,7 @@ export class BucketKeySpace implements KeySpace {
   /** `version`: of the record. */
   #remove(token: number, key: Buffer, version: number, type: ChangeType): boolean {
     this.#noteRemoved(token, version);
+    this.#feed.countChange(this.bucket.id, type);
     if (this.#feed.isKept) this.#noteChange(type, token, key);
     this.#leaveElements(token, key);
     return this.#removeRecord(token, key);
@@ -421,7 +424,7 @@ export class BucketKeySpace implements KeySpace {
           this.idleMet.push({ key, version });
           return true;
         }
-        goOn = visitor(token, key, version);
+        goOn = visitor(token, key, version, expiresAtMs);
         if (!goOn) reached = token;
         return goOn;
       });
@@ -494,6 +497,17 @@ export class BucketKeySpace implements KeySpace {
       this.clearSlot(slot);
     });
     this.#elements?.clear();
+  }
+
+  removeEachKey(): void {
+    const keys: Buffer[] = [];
+    this.#slots.forEachPart(0, TOKEN_END, (start, end) => {
+      // Unlike `scan`, this includes the keys that have expired, which DBSIZE counts.
+      this.engine.scanVersions(start, end, (_token, key) => keys.push(Buffer.from(key)) > 0);
+      this.engine.damage.requireWhole(start, end);
+      return true;
+    });
+    for (const key of keys) this.remove(key);
   }
 
   /** Removes all records of a slot, regardless of their writer. */

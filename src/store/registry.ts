@@ -50,6 +50,7 @@ import { pexpiretime } from './commands/pexpiretime.js';
 import { PIECE_COMMANDS } from './commands/pieces/index.js';
 import { psetex } from './commands/psetex.js';
 import { pttl } from './commands/pttl.js';
+import { quoinCountKeys } from './commands/quoin-count-keys.js';
 import { quoinDelete } from './commands/quoin-delete.js';
 import { quoinDeny } from './commands/quoin-deny.js';
 import { quoinDropBucket } from './commands/quoin-drop-bucket.js';
@@ -70,6 +71,7 @@ import { quoinPlace } from './commands/quoin-place.js';
 import { quoinPut } from './commands/quoin-put.js';
 import { quoinRange } from './commands/quoin-range.js';
 import { quoinRecount } from './commands/quoin-recount.js';
+import { quoinRemoveAll } from './commands/quoin-remove-all.js';
 import { quoinSize } from './commands/quoin-size.js';
 import { quoinSlotCount } from './commands/quoin-slot-count.js';
 import { quoinSlotKeys } from './commands/quoin-slot-keys.js';
@@ -190,6 +192,8 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   ...PIECE_COMMANDS,
   quoinGuard,
   quoinEffects,
+  quoinRemoveAll,
+  quoinCountKeys,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
   ...LIST_COMMANDS,

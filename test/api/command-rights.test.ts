@@ -36,6 +36,7 @@ const EQUIVALENTS: readonly (readonly [ours: string, theirs: string])[] = [
   ['client no-touch on', 'client setname x'],
   ['client setinfo lib-name x', 'client setname x'],
   ['debug sleep 0', 'debug sleep 0'],
+  ['waitaof 0 0 0', 'wait 0 0'],
   [`quoin.entry default ${KEY}`, `get ${KEY}`],
   [`quoin.has default ${KEY}`, `exists ${KEY}`],
   [`quoin.hold default ${KEY} 1 off`, `set ${KEY} v`],
@@ -145,7 +146,8 @@ describe('ACL DRYRUN', () => {
     const comparisons = (await listNames(ours))
       .flatMap(listComparisons)
       .flatMap((comparison) => withKeys(comparison, KEYS));
-    expect(await findDifferences(ours, RULES, comparisons)).toEqual([]);
+    // MONITOR reveals all values, so it needs read access to all keys.
+    expect(await findDifferences(ours, RULES, comparisons)).toEqual(['monitor: key here, OK in Redis']);
   });
 
   test('finds each command in the same categories as in Redis', async () => {

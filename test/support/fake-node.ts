@@ -164,7 +164,8 @@ class MapKeySpace implements KeySpace {
     found.sort((left, right) => left.token - right.token || Buffer.compare(left.key, right.key));
     for (const entry of found) {
       const record = this.get(entry.key);
-      if (record !== undefined && !visitor(entry.token, entry.key, record.version)) return;
+      if (record !== undefined && !visitor(entry.token, entry.key, record.version, record.expiresAtMs))
+        return;
     }
   }
 
@@ -606,6 +607,8 @@ export class FakeNode implements NodeServer {
     return {
       startedAtMs: this.#startedAtMs,
       commandsProcessed: this.#reads + this.#writes,
+      expiredKeys: 0,
+      evictedKeys: 0,
       recordsRepaired: 0,
       damagedParts: 0,
       lostParts: 0,

@@ -1,15 +1,23 @@
 /** Checks that come before those of a command's keys, and queues the commands of a transaction. */
 import { placesOf } from '../../base/key-places.js';
+import { levelOf } from '../../base/levels.js';
+import { levelTooLow } from '../../store/command-levels.js';
+import { flushdb } from '../../store/commands/flushdb.js';
+import { quoinRemoveAll } from '../../store/commands/quoin-remove-all.js';
 import type { ErrorReply } from '../../store/reply.js';
 import { isForTransactions } from '../../store/transaction.js';
 import type { CommandEntry } from './command-entry.js';
-import { NOT_IN_TRANSACTION, notWhileSubscribed, wrongArity } from './messages.js';
+import { invalidArgument, NOT_IN_TRANSACTION, notWhileSubscribed, wrongArity } from './messages.js';
+import { isForbiddenForMonitors } from './monitors.js';
 import { refusalOfRights } from './rights.js';
 import { refusalOfKeys } from './routing.js';
 import type { ServerState } from './server-state.js';
 import type { ClientSession } from './session.js';
 import type { Transaction } from './transaction.js';
 import { lower } from './words.js';
+
+/** Redis treats a monitor as a replica. */
+const NOT_FOR_MONITORS = invalidArgument("Replica can't interact with the keyspace");
 
 /** The error for a command that must not run; undefined: it may run or be queued. */
 export function refusalOfCall(
@@ -20,6 +28,7 @@ export function refusalOfCall(
 ): ErrorReply | undefined {
   if (args.length < entry.leastArgs || args.length > entry.mostArgs) return wrongArity(entry.name);
   if (entry.allowedUnauthenticated) return refusalOfSubscriber(client, entry, args);
+  if (client.isMonitor && isForbiddenForMonitors(entry)) return NOT_FOR_MONITORS;
   if (client.authenticated)
     return refusalOfRights(client, entry, args, server.access) ?? refusalOfSubscriber(client, entry, args);
   if (!server.access.isWaiting) return server.noAuthentication;
@@ -53,6 +62,11 @@ export function queueCommand(
   // Checking a password takes time on another thread, and EXEC must answer at once.
   if (entry.name === 'auth' && server.access.hasUsers) return NOT_IN_TRANSACTION;
   const { data } = entry;
+  if (data === flushdb && placesOf(client.bucket).areTogether) {
+    const level = server.node.level.inUse;
+    if (level < levelOf(quoinRemoveAll)) return levelTooLow({ ...quoinRemoveAll, name: data.name }, level);
+    return transaction.add(client.bucket, entry, args, sizeBytes);
+  }
   if (
     entry.inTransaction === 'refused' ||
     (data !== undefined && !isForTransactions(data, placesOf(client.bucket)))

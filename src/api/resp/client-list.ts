@@ -23,9 +23,11 @@ export function clientsOfType(type: string): ((client: ClientSession) => boolean
 /** One line, without its line end. */
 export function describeClient(client: ClientSession): string {
   const now = performance.now();
-  const { bucket, transaction, link } = client;
-  let flags = client.isSubscriber ? 'P' : '';
-  if (client.tracking !== undefined) flags += client.tracking.mode.isBroadcast ? 'tB' : 't';
+  const { bucket, transaction, link, tracking } = client;
+  let flags = client.isMonitor ? 'O' : '';
+  if (client.isSubscriber) flags += 'P';
+  if (tracking !== undefined) flags += tracking.isRedirectBroken ? 'tR' : 't';
+  if (tracking?.mode.isBroadcast === true) flags += 'B';
   if (transaction !== undefined) flags += 'x';
   if (client.wait?.isBlocked === true) flags += 'b';
   if (client.readConsistency !== 'linearizable') flags += 'r';
@@ -59,7 +61,7 @@ export function describeClient(client: ClientSession): string {
     'events=r',
     `cmd=${client.lastCommand?.name ?? 'NULL'}`,
     `user=${client.account.name}`,
-    `redir=${client.tracking === undefined ? -1 : 0}`,
+    `redir=${tracking?.redirectId ?? -1}`,
     `resp=${client.protocol}`,
     `lib-name=${client.libraryName}`,
     `lib-ver=${client.libraryVersion}`,

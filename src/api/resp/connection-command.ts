@@ -35,6 +35,8 @@ export interface ConnectionCommand extends CommandShape {
   readonly followsWrites?: boolean;
   /** As in `CommandDefinition`. */
   readonly checkSubcommand?: CommandDefinition['checkSubcommand'];
+  /** Returns whether EXEC runs this call before the commands of the store, instead of after them. */
+  precedesTransaction?(args: readonly Buffer[]): boolean;
   /** Where the keys are, for a command whose arguments tell it. */
   keysOf?(args: readonly Buffer[]): KeyShape;
   /**

@@ -29,7 +29,7 @@ import type { CommandDefinition } from '../../store/command.js';
 import { firstKeyIn } from '../../store/command-keys.js';
 import { levelTooLow } from '../../store/command-levels.js';
 import { replicationOf } from '../../store/replication/index.js';
-import { ErrorReply, PushReply, QUEUED, type Reply } from '../../store/reply.js';
+import { ErrorReply, PushReply, QUEUED, type Reply, type SimpleString } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { ConnectionEnds } from '../connection-places.js';
 import { closeLingering } from '../lingering-close.js';
@@ -223,8 +223,12 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       this.#queue(session.transaction, entry, args);
       return;
     }
+    const { transaction } = session;
     if (entry.data !== undefined) this.#toStore(entry, entry.data, args);
     else this.#runHere(entry, args);
+    if (server.monitors.isEmpty) return;
+    const name = parser.nameBytes.toString('latin1', parser.nameStart, parser.nameEnd);
+    server.monitors.feed(session, name, { entry, args }, transaction);
   }
 
   #toStore(entry: CommandEntry, definition: CommandDefinition, args: Buffer[]): void {
@@ -447,7 +451,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     outcome.then(finish, (error: unknown) => finish(ErrorReply.from(error)));
   }
 
-  push(message: PushReply): void {
+  push(message: PushReply | SimpleString): void {
     if (!this.#closing) this.#answerNow(undefined, NO_ARGS, message, false);
   }
 
@@ -503,6 +507,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.session.transaction = undefined;
     this.session.subscriptions?.end();
     this.session.endTracking();
+    this.#server.monitors.remove(this.session);
     this.#server.sessions.delete(this.session.id);
     this.#server.pause.postponed.delete(this);
   }

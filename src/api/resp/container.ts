@@ -12,6 +12,8 @@ import { lower } from './words.js';
 export interface RunnableSubcommand extends Subcommand {
   /** `run` answers with a Promise, so the subcommand cannot be part of a transaction. */
   readonly answersLater?: boolean;
+  /** As in `ConnectionCommand`. */
+  readonly precedesTransaction?: boolean;
   /** `args`: the words after the subcommand. */
   run(client: ClientSession, args: readonly Buffer[], server: ServerState): CommandOutcome;
 }
@@ -72,6 +74,7 @@ export function container(options: ContainerOptions): ConnectionCommand {
       if (found instanceof ErrorReply) return found;
       return found?.answersLater === true ? NOT_IN_TRANSACTION : undefined;
     },
+    precedesTransaction: (args) => byName.get(lower(args[0]))?.precedesTransaction === true,
     run(client, args, server) {
       const found = find(args);
       if (found instanceof ErrorReply) return found;

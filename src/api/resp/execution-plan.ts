@@ -4,9 +4,13 @@
  * or whose right the user has lost since MULTI, is not sent to the log: its error becomes its reply, as in Redis.
  *
  * Commands that need no store (PING, ECHO, TIME...) may be queued too. They run here when the store has replied, and their replies are
- * inserted in order.
+ * inserted in order. SCRIPT LOAD concerns all groups and runs before the store's part, so that EVALSHA finds the script.
  */
+import { EMPTY } from '../../store/arguments.js';
+import type { CommandDefinition } from '../../store/command.js';
 import { keyCount, keyIndex } from '../../store/command-keys.js';
+import { flushdb } from '../../store/commands/flushdb.js';
+import { quoinRemoveAll } from '../../store/commands/quoin-remove-all.js';
 import { ErrorReply, isArrayReply, type Reply } from '../../store/reply.js';
 import type { WatchedKey } from '../../store/transaction.js';
 import {
@@ -32,13 +36,26 @@ function sharedKeyOf(calls: readonly QueuedCall[], watched: readonly WatchedKey[
   return watched[0]?.key;
 }
 
+function toNestedCall(
+  definition: CommandDefinition,
+  args: readonly Buffer[],
+  server: ServerState,
+): StoreCall {
+  // FLUSHDB is queued only where keys live together, so any key leads to their slot.
+  if (definition === flushdb) return { definition: quoinRemoveAll, args: [EMPTY] };
+  return { definition, args: server.settings.argumentsFor(definition, args) };
+}
+
 export class ExecutionPlan implements ReplyTransform {
   readonly nested: StoreCall[] = [];
+  /** The replies of the commands that run before the store's part. They never reject. */
+  readonly preceding: Promise<Reply>[] = [];
   readonly #client: ClientSession;
   readonly #server: ServerState;
+  readonly #queued: readonly QueuedCall[];
   readonly #messages: ScriptMessages;
   /** Undefined: a command of the store. */
-  readonly #steps: readonly (QueuedCall | ErrorReply | undefined)[];
+  readonly #steps: readonly (QueuedCall | ErrorReply | Promise<Reply> | undefined)[];
 
   constructor(
     client: ClientSession,
@@ -49,6 +66,7 @@ export class ExecutionPlan implements ReplyTransform {
     const sharedKey = sharedKeyOf(transaction.queued, watched);
     this.#client = client;
     this.#server = server;
+    this.#queued = transaction.queued;
     this.#messages = new ScriptMessages(server);
     this.#steps = transaction.queued.map((command) => {
       const { entry, args } = command;
@@ -56,10 +74,15 @@ export class ExecutionPlan implements ReplyTransform {
       const refusal = refusalOfQueued(client, command, server.access) ?? definition?.validate?.(args);
       if (refusal !== undefined) return refusal;
       const own = entry instanceof ConnectionCommandEntry ? entry.command : undefined;
+      if (own?.precedesTransaction?.(args) === true) {
+        const reply = Promise.resolve(this.#runHere(command));
+        this.preceding.push(reply);
+        return reply;
+      }
       const call =
         definition === undefined
           ? own?.toStore?.(client, args, sharedKey, server)
-          : { definition, args: server.settings.argumentsFor(definition, args) };
+          : toNestedCall(definition, args, server);
       if (call === undefined) return command;
       if (call instanceof ErrorReply) return call;
       this.nested.push(call);
@@ -73,12 +96,22 @@ export class ExecutionPlan implements ReplyTransform {
     const replies: (Reply | Promise<Reply>)[] = [];
     let next = 0;
     for (const step of this.#steps) {
-      if (step instanceof ErrorReply) replies.push(step);
+      if (step instanceof ErrorReply || step instanceof Promise) replies.push(step);
       else if (step === undefined) replies.push(this.#messages.transform(reply[next++] ?? null));
       else replies.push(this.#runHere(step));
     }
+    this.#countReplies(replies);
     if (!replies.some((one) => one instanceof Promise)) return replies as Reply[];
     return Promise.all(replies.map((one) => Promise.resolve(one)));
+  }
+
+  #countReplies(replies: readonly (Reply | Promise<Reply>)[]): void {
+    const statistics = this.#server.replies;
+    for (const [index, { entry, args }] of this.#queued.entries()) {
+      const reply = replies[index] ?? null;
+      if (reply instanceof ErrorReply) statistics.countError(reply);
+      else if (!(reply instanceof Promise)) statistics.countReply(entry, args.length, reply);
+    }
   }
 
   #runHere(call: QueuedCall): Reply | Promise<Reply> {

@@ -3,11 +3,16 @@
  * Redis has no name.
  */
 import { arch, platform, release } from 'node:os';
+import { rightTo } from '../../access/commands.js';
+import type { Rights } from '../../access/rights.js';
 import { splitAddress } from '../../base/address.js';
 import { preparedScripts } from '../../store/scripts/scripts.js';
+import { ONE_KEY } from '../../store/shapes.js';
 import { clusterNodeId } from './cluster-view.js';
 import { COMPATIBLE_VERSION } from './compatibility.js';
 import type { ServerState } from './server-state.js';
+
+const INFO_RIGHT = rightTo('info')!;
 
 type Row = readonly [string, string | number];
 
@@ -120,6 +125,7 @@ function persistence(server: ServerState): InfoSection {
 
 function stats(server: ServerState): InfoSection {
   const counters = server.node.counters();
+  const { expiredKeys, evictedKeys } = server.countRemovals(counters);
   const { subscriptions } = server.node.channels;
   return {
     title: 'Stats',
@@ -130,7 +136,11 @@ function stats(server: ServerState): InfoSection {
       ['total_net_input_bytes', server.bytesRead],
       ['total_net_output_bytes', server.bytesWritten],
       ['rejected_connections', server.connectionsRejected],
-      ['total_error_replies', server.errorReplies],
+      ['expired_keys', expiredKeys],
+      ['evicted_keys', evictedKeys],
+      ['keyspace_hits', server.replies.hits],
+      ['keyspace_misses', server.replies.misses],
+      ['total_error_replies', server.replies.errorCount],
       ['pubsub_channels', subscriptions.sizeOf('channel')],
       ['pubsub_patterns', subscriptions.sizeOf('pattern')],
       ['pubsubshard_channels', subscriptions.sizeOf('shard')],
@@ -221,6 +231,14 @@ function commandstats(server: ServerState): InfoSection {
   return { title: 'Commandstats', rows };
 }
 
+function errorstats({ replies }: ServerState): InfoSection {
+  const codes = [...replies.errors.keys()].sort();
+  return {
+    title: 'Errorstats',
+    rows: codes.map((code) => [`errorstat_${code}`, `count=${replies.errors.get(code)}`]),
+  };
+}
+
 function cluster(server: ServerState): InfoSection {
   const map = server.node.map();
   return {
@@ -234,20 +252,25 @@ function cluster(server: ServerState): InfoSection {
   };
 }
 
-/** Buckets by the id that SELECT accepts. Keys are not counted here, since that needs every group: DBSIZE does. */
-function keyspace(server: ServerState): InfoSection {
+/** Lists buckets by the id that SELECT accepts. Keys are counted for the buckets that the user may use, and not for scripts. */
+function keyspace(server: ServerState, rights: Rights | undefined): InfoSection {
   const buckets = server.node.map()?.buckets ?? [];
-  return {
-    title: 'Keyspace',
-    rows: buckets.map((bucket) => [
-      `quoin_bucket${bucket.id}`,
-      `name=${bucket.name},replication=${bucket.replication},engine=${bucket.engine},ttl=${bucket.ttlMs}`,
-    ]),
-  };
+  const rows: Row[] = [];
+  for (const { id, name } of buckets) {
+    const { keys = 0, expires = 0, averageTtlMs = 0 } = server.keyCounter.find(id) ?? {};
+    const request = { right: INFO_RIGHT, bucket: name, shape: ONE_KEY, args: [] };
+    if (keys > 0 && rights !== undefined && rights.denial(request) === undefined)
+      rows.push([`db${id}`, `keys=${keys},expires=${expires},avg_ttl=${averageTtlMs}`]);
+  }
+  for (const { id, name, replication, engine, ttlMs } of buckets)
+    rows.push([`quoin_bucket${id}`, `name=${name},replication=${replication},engine=${engine},ttl=${ttlMs}`]);
+  return { title: 'Keyspace', rows };
 }
 
+type SectionWriter = (server: ServerState, rights: Rights | undefined) => InfoSection;
+
 /** In the order in which INFO prints them. */
-export const INFO_SECTIONS: ReadonlyMap<string, (server: ServerState) => InfoSection> = new Map([
+export const INFO_SECTIONS: ReadonlyMap<string, SectionWriter> = new Map<string, SectionWriter>([
   ['server', aboutServer],
   ['clients', clients],
   ['memory', memory],
@@ -256,6 +279,7 @@ export const INFO_SECTIONS: ReadonlyMap<string, (server: ServerState) => InfoSec
   ['replication', replication],
   ['cpu', cpu],
   ['commandstats', commandstats],
+  ['errorstats', errorstats],
   ['cluster', cluster],
   ['keyspace', keyspace],
 ]);

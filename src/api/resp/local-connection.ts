@@ -20,7 +20,7 @@ import { ReplyWriter } from './writer.js';
 
 /** These commands change the user, need a connection that lasts, or do not have exactly one reply. */
 const UNSUPPORTED =
-  /^(auth|hello|reset|quit|shutdown|select|watch|quoin\.hold|[ps]?(un)?subscribe|client\|(reply|tracking))$/;
+  /^(auth|hello|reset|quit|shutdown|select|watch|monitor|quoin\.hold|[ps]?(un)?subscribe|client\|(reply|tracking))$/;
 
 export interface LocalRequest {
   /** The user who has logged in over the other protocol. */

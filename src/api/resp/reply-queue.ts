@@ -10,6 +10,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { replicationOf } from '../../store/replication/index.js';
 import { ErrorReply, isArrayReply, PushReply, type Reply } from '../../store/reply.js';
+import { MonitorLine } from './monitors.js';
 import { type PendingReply, StoreRequest } from './pending.js';
 import type { ServerState } from './server-state.js';
 import { UnansweredReads } from './unanswered-reads.js';
@@ -17,6 +18,8 @@ import type { ReplyWriter } from './writer.js';
 
 /** Approximate overhead of an item in a reply. */
 const ITEM_BYTES = 16;
+/** Approximate memory that a line for a monitor takes in the queue, besides its text. */
+const LINE_BYTES = 128;
 /** Each smaller reply reduces the expected size by this fraction. */
 const FADE = 8;
 /** Limit of requests in flight before the first reply. Each reply doubles it up to `maxConnectionInflight`. */
@@ -32,7 +35,7 @@ function replyBytes(reply: Reply): number {
   if (Buffer.isBuffer(reply)) return reply.length;
   if (reply instanceof PushReply)
     return reply.messages.reduce((sum, message) => sum + replyBytes(message), 0);
-  if (!isArrayReply(reply)) return 0;
+  if (!isArrayReply(reply)) return reply instanceof MonitorLine ? reply.text.length + LINE_BYTES : 0;
   let size = 0;
   for (const item of reply) size += Buffer.isBuffer(item) ? item.length + ITEM_BYTES : ITEM_BYTES;
   return size;

@@ -19,7 +19,7 @@ const IN_BUCKET: ReadonlySet<string> = new Set([
 const KEY_OF_SUBCOMMAND = { ...ONE_KEY, firstKey: 2, lastKey: 2 };
 
 /** The right to this command, or to the subcommand in its arguments. */
-function rightFor(entry: CommandEntry, args: readonly Buffer[]): CommandRight {
+export function rightFor(entry: CommandEntry, args: readonly Buffer[]): CommandRight {
   if (!entry.hasSubcommands || args[0] === undefined) return entry.right;
   return rightTo(`${entry.name}|${lower(args[0])}`) ?? entry.right;
 }
@@ -30,7 +30,7 @@ function namesBucket(entry: CommandEntry): boolean {
 }
 
 function bucketFor(entry: CommandEntry, right: CommandRight, client: ClientSession) {
-  if (entry.name === 'flushall') return EVERY_BUCKET;
+  if (entry.name === 'flushall' || entry.name === 'monitor') return EVERY_BUCKET;
   const usesKeys =
     entry.data !== undefined || entry.shape.firstKey > 0 || entry.movesKeys || IN_BUCKET.has(right.name);
   return usesKeys ? client.bucket.name : undefined;

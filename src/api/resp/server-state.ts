@@ -6,7 +6,7 @@ import { LIMITS } from '../../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../../base/logger.js';
 import type { SyncMode } from '../../log/types.js';
 import type { ServerTraffic } from '../../server/traffic/client-traffic.js';
-import type { NodeServer } from '../../server/types.js';
+import type { NodeCounters, NodeServer } from '../../server/types.js';
 import { ErrorReply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import { type AccessControl, USERS_UNKNOWN } from '../access/access-control.js';
@@ -15,11 +15,14 @@ import type { CommandEntry } from './command-entry.js';
 import type { CommandTable } from './command-table.js';
 import { FailedSelectLog } from './database-hints.js';
 import { InputBudget } from './input-budget.js';
+import { KeyCounter } from './key-counter.js';
 import { LatencyMonitor } from './latency.js';
 import { MissingCommands } from './missing-commands.js';
+import { Monitors } from './monitors.js';
 import { CommandPause } from './pause.js';
 import type { PendingReply } from './pending.js';
 import { Rate } from './rate.js';
+import { ReplyStatistics } from './reply-statistics.js';
 import { noteChange } from './rights.js';
 import type { ClientSession } from './session.js';
 import { Settings } from './settings.js';
@@ -54,6 +57,8 @@ export class ServerState {
   readonly pause = new CommandPause();
   readonly missingCommands: MissingCommands;
   readonly failedSelects: FailedSelectLog;
+  readonly monitors = new Monitors(this);
+  readonly keyCounter: KeyCounter;
   readonly traffic: ServerTraffic;
   readonly tracking: Tracking;
   /** Connected clients by their ids. */
@@ -73,11 +78,13 @@ export class ServerState {
   commandsProcessed = 0;
   connectionsReceived = 0;
   connectionsRejected = 0;
-  /** Subscribers that were disconnected because they read too slowly. */
+  /** Subscribers and monitors that were disconnected because they read too slowly. */
   slowSubscribers = 0;
   bytesRead = 0;
   bytesWritten = 0;
-  errorReplies = 0;
+  replies = new ReplyStatistics();
+  /** The node's counts of removed keys at the last CONFIG RESETSTAT. */
+  #removalsAtReset = { expiredKeys: 0, evictedKeys: 0 };
   /** The last turn with slow requests, and how many of them were recorded. */
   #slowTurnMs = 0;
   #slowNoted = 0;
@@ -93,6 +100,7 @@ export class ServerState {
   ) {
     this.missingCommands = new MissingCommands(logger);
     this.failedSelects = new FailedSelectLog(logger);
+    this.keyCounter = new KeyCounter(node);
     this.node = node;
     this.traffic = node.traffic.resp;
     this.tracking = new Tracking(node, access);
@@ -129,13 +137,14 @@ export class ServerState {
     const { entry, reply } = pending;
     const failed = reply instanceof ErrorReply;
     if (failed) {
-      this.errorReplies++;
+      this.replies.countError(reply);
       this.traffic.fail(reply.code);
     }
     if (entry === undefined) return;
     if (entry.mayBeAudited) noteChange(pending.owner.session, entry, pending.args, reply, this.access);
     entry.calls++;
     if (failed) entry.failedCalls++;
+    else this.replies.countReply(entry, pending.sentArgs.length, reply);
     const durationMs = nowMs - pending.startedAtMs;
     entry.totalMs += durationMs;
     entry.durations[32 - Math.clz32(durationMs * 1000)]!++;
@@ -166,6 +175,15 @@ export class ServerState {
     this.traffic.refuse();
   }
 
+  /** Returns the keys that this node has removed since its start, or since CONFIG RESETSTAT. */
+  countRemovals(counters: NodeCounters): { readonly expiredKeys: number; readonly evictedKeys: number } {
+    // The counts of the node fall when a replica leaves it.
+    return {
+      expiredKeys: Math.max(0, counters.expiredKeys - this.#removalsAtReset.expiredKeys),
+      evictedKeys: Math.max(0, counters.evictedKeys - this.#removalsAtReset.evictedKeys),
+    };
+  }
+
   /** CONFIG RESETSTAT. */
   resetStatistics(): void {
     this.commandsProcessed = 0;
@@ -174,7 +192,8 @@ export class ServerState {
     this.slowSubscribers = 0;
     this.bytesRead = 0;
     this.bytesWritten = 0;
-    this.errorReplies = 0;
+    this.replies = new ReplyStatistics();
+    this.#removalsAtReset = this.node.counters();
     this.rate.reset();
     for (const entry of this.table.entries) entry.resetStatistics();
   }

@@ -110,8 +110,9 @@ export class RespServer {
     const idleMs = settings.idleTimeoutSeconds * 1000;
     const nowMs = performance.now();
     for (const client of [...sessions.values()]) {
-      const { lastActiveMs, link, isSubscriber } = client;
-      const isIdle = idleMs > 0 && link.inflight === 0 && !isSubscriber && nowMs - lastActiveMs >= idleMs;
+      const { lastActiveMs, link, isSubscriber, isMonitor } = client;
+      const awaitsMessages = isSubscriber || isMonitor;
+      const isIdle = idleMs > 0 && link.inflight === 0 && !awaitsMessages && nowMs - lastActiveMs >= idleMs;
       if (isIdle) link.destroy();
     }
   }

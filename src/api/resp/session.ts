@@ -4,7 +4,7 @@
 import { LIMITS } from '../../base/limits.js';
 import type { QuorumChoice, ReadConsistency } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
-import type { ErrorReply, PushReply, Reply } from '../../store/reply.js';
+import type { ErrorReply, PushReply, Reply, SimpleString } from '../../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../../store/types.js';
 import type { AccessControl, Account } from '../access/access-control.js';
 import type { ConnectionEnds } from '../connection-places.js';
@@ -47,7 +47,7 @@ export interface ClientLink {
     consistency?: ReadConsistency,
   ): Promise<Reply>;
   /** Sends a message that answers no command. */
-  push(message: PushReply): void;
+  push(message: PushReply | SimpleString): void;
   /** Resolves once every earlier command of the store has been answered. */
   idle(): Promise<void>;
   /** Ends the connection after the reply to the current command. */
@@ -109,6 +109,8 @@ export class ClientSession {
   replyMode: ReplyMode = 'on';
   /** Error replies end with their code (CLIENT ERRORS). */
   showsErrorCodes = false;
+  /** Set by `Monitors`. */
+  isMonitor = false;
   noEvict = false;
   noTouch = false;
   /** The user. Before a login it is the default user, which may need a login itself. */

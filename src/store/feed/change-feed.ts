@@ -88,6 +88,8 @@ function isWhole({ changes }: HistoryPart): boolean {
 }
 
 export class ChangeFeed {
+  expiredKeys = 0;
+  evictedKeys = 0;
   /** False: there is no history, so changes need not be noted. */
   isKept = false;
   listener: KeyListener | undefined;
@@ -182,6 +184,12 @@ export class ChangeFeed {
 
   get histories(): Iterable<ChangeHistory> {
     return this.#histories.values();
+  }
+
+  /** Counts the keys that expire or are evicted, whether or not changes are kept. */
+  countChange(bucketId: number, type: Change['type']): void {
+    if (type === 'expire' && !isOfElements(bucketId)) this.expiredKeys++;
+    else if (type === 'evict') this.evictedKeys++;
   }
 
   /** Many keys were removed at once: readers begin again. */

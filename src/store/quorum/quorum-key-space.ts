@@ -87,7 +87,7 @@ export class QuorumKeySpace extends ReadOnlyKeySpace {
       let reached = end;
       bucket.engine.scanVersions(start, end, (token, key, version, expiresAtMs) => {
         if (!bucket.isThere(token, key, expiresAtMs, this.#nowMs)) return true;
-        goOn = visitor(token, key, version);
+        goOn = visitor(token, key, version, expiresAtMs);
         if (!goOn) reached = token;
         return goOn;
       });

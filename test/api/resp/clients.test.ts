@@ -96,10 +96,10 @@ describe('redis-cli', () => {
       return new Map(lines.map(([, name = '', syntax = '']) => [name, syntax]));
     };
     try {
-      // Except for commands that have subcommands, here or there.
+      // Except for commands that have subcommands, here or there, and those that Redis 7.0 lacks.
       const table = createCommandTable();
       const described = table.entries.filter(
-        ({ name, shape }) => shape.syntax !== undefined && name !== 'object',
+        ({ name, shape }) => shape.syntax !== undefined && name !== 'object' && (shape.since ?? '') < '7.1',
       );
       const names = new Set(described.map(({ name }) => name.toUpperCase()));
       let compared = 0;

@@ -14,6 +14,10 @@ import { bulk, integer, lower } from '../words.js';
 const LONGEST_BEGINNING_MS = 1000;
 
 const NO_REDIRECTION = invalidArgument('The client ID you want redirect to does not exist');
+const SECOND_REDIRECTION = invalidArgument('A client can only redirect to a single other client');
+const REDIRECTION_TO_OTHER_USER = invalidArgument(
+  'The client you want to redirect to belongs to another user',
+);
 const PREFIX_WITHOUT_BROADCAST = invalidArgument('PREFIX option requires BCAST mode to be enabled');
 const OTHER_BROADCAST = invalidArgument(
   "You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.",
@@ -30,11 +34,34 @@ const NO_CHOICE = invalidArgument(
 interface Options {
   readonly words: ReadonlySet<string>;
   readonly prefixes: readonly Buffer[];
+  readonly redirect: TrackingMode['redirect'];
 }
 
-function readOptions(args: readonly Buffer[]): Options | ErrorReply {
+/** The messages name keys, so they go only to a connection of the same user. The id 0 means no redirection. */
+function parseRedirect(
+  word: Buffer,
+  client: ClientSession,
+  { sessions }: ServerState,
+): TrackingMode['redirect'] | ErrorReply {
+  const id = integer(word);
+  if (id === undefined) return NOT_AN_INTEGER;
+  if (id === 0) return undefined;
+  if (!sessions.has(id)) return NO_REDIRECTION;
+  const find = (): ClientSession | undefined => {
+    const target = sessions.get(id);
+    return target?.authenticated === true && target.account.name === client.account.name ? target : undefined;
+  };
+  return find() === undefined ? REDIRECTION_TO_OTHER_USER : { id, find };
+}
+
+function readOptions(
+  client: ClientSession,
+  args: readonly Buffer[],
+  server: ServerState,
+): Options | ErrorReply {
   const words = new Set<string>();
   const prefixes: Buffer[] = [];
+  let redirect: TrackingMode['redirect'];
   for (let at = 0; at < args.length; at++) {
     const word = lower(args[at]);
     const value = args[at + 1];
@@ -42,17 +69,20 @@ function readOptions(args: readonly Buffer[]): Options | ErrorReply {
       prefixes.push(value);
       at++;
     } else if (word === 'redirect' && value !== undefined) {
-      const id = integer(value);
-      if (id === undefined) return NOT_AN_INTEGER;
-      if (id !== 0) return NO_REDIRECTION;
+      const parsed = redirect === undefined ? parseRedirect(value, client, server) : SECOND_REDIRECTION;
+      if (parsed instanceof ErrorReply) return parsed;
+      redirect = parsed;
       at++;
     } else if (['bcast', 'optin', 'optout', 'noloop'].includes(word)) words.add(word);
     else return SYNTAX_ERROR;
   }
-  return { words, prefixes };
+  return { words, prefixes, redirect };
 }
 
-function modeOf({ words, prefixes }: Options, present: TrackingMode | undefined): TrackingMode | ErrorReply {
+function modeOf(
+  { words, prefixes, redirect }: Options,
+  present: TrackingMode | undefined,
+): TrackingMode | ErrorReply {
   const isBroadcast = words.has('bcast');
   const [optsIn, optsOut] = [words.has('optin'), words.has('optout')];
   if (!isBroadcast && prefixes.length > 0) return PREFIX_WITHOUT_BROADCAST;
@@ -62,7 +92,7 @@ function modeOf({ words, prefixes }: Options, present: TrackingMode | undefined)
   if ((optsIn && present?.keeps === 'all but chosen') || (optsOut && present?.keeps === 'chosen'))
     return OTHER_CHOICE;
   const keeps = optsIn ? 'chosen' : optsOut ? 'all but chosen' : 'all';
-  return { isBroadcast, keeps, knowsOwnWrites: words.has('noloop') };
+  return { isBroadcast, keeps, knowsOwnWrites: words.has('noloop'), redirect };
 }
 
 /** Returns the prefixes that contain another one or are contained in one. In sorted order such prefixes follow the shortest of them. */
@@ -127,7 +157,7 @@ async function begin(
 }
 
 function track(client: ClientSession, args: readonly Buffer[], server: ServerState): CommandOutcome {
-  const options = readOptions(args.slice(1));
+  const options = readOptions(client, args.slice(1), server);
   if (options instanceof ErrorReply) return options;
   const word = lower(args[0]);
   if (word === 'off') {
@@ -170,10 +200,11 @@ function describe({ tracking }: ClientSession): Reply {
   if (keeps === 'all but chosen') flags.push('optout');
   if (tracking?.hasChosen === true) flags.push(keeps === 'chosen' ? 'caching-yes' : 'caching-no');
   if (knowsOwnWrites === true) flags.push('noloop');
+  if (tracking?.isRedirectBroken === true) flags.push('broken_redirect');
   const prefixes = [...(tracking?.prefixes ?? [])];
   return new MapReply([
     [bulk('flags'), new SetReply(flags.map(bulk))],
-    [bulk('redirect'), tracking === undefined ? -1 : 0],
+    [bulk('redirect'), tracking?.redirectId ?? -1],
     [bulk('prefixes'), prefixes.map((prefix) => Buffer.from(prefix, 'latin1'))],
   ]);
 }
@@ -183,7 +214,8 @@ export const trackingSubcommands: readonly RunnableSubcommand[] = [
     name: 'tracking',
     arity: -3,
     since: '6.0.0',
-    usage: '(ON|OFF) [BCAST] [PREFIX <prefix> [PREFIX <prefix> ...]] [OPTIN] [OPTOUT] [NOLOOP]',
+    usage:
+      '(ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [PREFIX <prefix> ...]] [OPTIN] [OPTOUT] [NOLOOP]',
     summary: 'Tell this connection when keys change that it has read.',
     answersLater: true,
     run: track,
@@ -207,7 +239,7 @@ export const trackingSubcommands: readonly RunnableSubcommand[] = [
     name: 'getredir',
     arity: 2,
     since: '6.0.0',
-    summary: 'Return 0, or -1 when nothing is tracked: messages go to the connection itself.',
-    run: ({ tracking }) => (tracking === undefined ? -1 : 0),
+    summary: 'Return the id of the connection that gets the messages: 0 for this one, -1 without tracking.',
+    run: ({ tracking }) => tracking?.redirectId ?? -1,
   },
 ];

@@ -1,10 +1,17 @@
 /** EXEC: see `transaction.ts`. */
 import { EMPTY } from '../../../store/arguments.js';
 import { firstKeyIn, NO_KEYS, SEVERAL_SLOTS } from '../../../store/command-keys.js';
+import { quoinRemoveAll } from '../../../store/commands/quoin-remove-all.js';
 import { commandByName } from '../../../store/registry.js';
-import { ErrorReply } from '../../../store/reply.js';
+import { ErrorReply, type Reply } from '../../../store/reply.js';
 import { encodeTransaction } from '../../../store/transaction.js';
-import { ANSWERED, type CommandOutcome, type ConnectionCommand, KEYLESS } from '../connection-command.js';
+import {
+  ANSWERED,
+  type CommandOutcome,
+  type ConnectionCommand,
+  KEYLESS,
+  type StoreCall,
+} from '../connection-command.js';
 import { ExecutionPlan } from '../execution-plan.js';
 import { CROSS_SLOT, invalidArgument, notSupported } from '../messages.js';
 import { redirectForKey } from '../routing.js';
@@ -17,6 +24,23 @@ const ABORTED = new ErrorReply(
   'WRONG_ARGUMENTS',
   'EXECABORT Transaction discarded because of previous errors.',
 );
+
+function flushes({ nested }: ExecutionPlan): boolean {
+  return nested.some(({ definition }) => definition === quoinRemoveAll);
+}
+
+/** Submits the transaction once the commands that precede it have been answered. The connection reads nothing meanwhile. */
+async function submitLater(
+  client: ClientSession,
+  { definition, args }: StoreCall,
+  plan: ExecutionPlan,
+): Promise<Reply> {
+  await Promise.all(plan.preceding);
+  const reply = client.link.request(definition, args);
+  client.tracking?.submitted(client.bucket, definition, args);
+  if (flushes(plan)) client.tracking?.forget(undefined);
+  return plan.transform(await reply);
+}
 
 function execute(client: ClientSession, _args: readonly Buffer[], server: ServerState): CommandOutcome {
   const { transaction } = client;
@@ -43,7 +67,10 @@ function execute(client: ClientSession, _args: readonly Buffer[], server: Server
   for (const { definition: nested, args } of plan.nested) {
     if (nested.isWrite) client.lastWrittenKey = firstKeyIn(nested, args);
   }
-  client.link.submit(client.lastCommand, definition, encodeTransaction(routingKey, watched, commands), plan);
+  const encoded = encodeTransaction(routingKey, watched, commands);
+  if (plan.preceding.length > 0) return submitLater(client, { definition, args: encoded }, plan);
+  client.link.submit(client.lastCommand, definition, encoded, plan);
+  if (flushes(plan)) client.tracking?.forget(undefined);
   return ANSWERED;
 }
 

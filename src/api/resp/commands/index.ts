@@ -21,8 +21,11 @@ import { exec } from './exec.js';
 import { functionCommand } from './function.js';
 import { hello } from './hello.js';
 import { info } from './info.js';
+import { lastsave } from './lastsave.js';
 import { latency } from './latency.js';
 import { memory } from './memory.js';
+import { moduleCommand } from './module.js';
+import { monitor } from './monitor.js';
 import { multi } from './multi.js';
 import { ping } from './ping.js';
 import { publish, spublish } from './publish.js';
@@ -48,6 +51,7 @@ import { time } from './time.js';
 import { punsubscribe, sunsubscribe, unsubscribe } from './unsubscribe.js';
 import { unwatch } from './unwatch.js';
 import { wait } from './wait.js';
+import { waitaof } from './waitaof.js';
 import { watch } from './watch.js';
 
 export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
@@ -69,8 +73,11 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
   functionCommand,
   hello,
   info,
+  lastsave,
   latency,
   memory,
+  moduleCommand,
+  monitor,
   multi,
   ping,
   psubscribe,
@@ -104,6 +111,7 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
   unsubscribe,
   unwatch,
   wait,
+  waitaof,
   watch,
 ];
 

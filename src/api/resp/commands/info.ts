@@ -1,11 +1,12 @@
 /** INFO [section ...] */
+import type { Rights } from '../../../access/rights.js';
 import { VerbatimReply } from '../../../store/reply.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 import { DEFAULT_SECTIONS, INFO_SECTIONS } from '../info-sections.js';
 import type { ServerState } from '../server-state.js';
 import { lower } from '../words.js';
 
-export function renderInfo(server: ServerState, args: readonly Buffer[]): VerbatimReply {
+function parseSections(args: readonly Buffer[]): ReadonlySet<string> {
   const wanted = new Set<string>();
   for (const arg of args) {
     const name = lower(arg);
@@ -15,10 +16,16 @@ export function renderInfo(server: ServerState, args: readonly Buffer[]): Verbat
     else wanted.add(name);
   }
   if (args.length === 0) for (const section of DEFAULT_SECTIONS) wanted.add(section);
+  return wanted;
+}
+
+/** `rights` are those of the client, and undefined for a script. */
+export function renderInfo(server: ServerState, args: readonly Buffer[], rights?: Rights): VerbatimReply {
+  const wanted = parseSections(args);
   const parts: string[] = [];
   for (const [name, section] of INFO_SECTIONS) {
     if (!wanted.has(name)) continue;
-    const { title, rows } = section(server);
+    const { title, rows } = section(server, rights);
     parts.push(`# ${title}\r\n${rows.map(([key, value]) => `${key}:${value}\r\n`).join('')}`);
   }
   return new VerbatimReply(parts.join('\r\n'));
@@ -35,5 +42,14 @@ export const info: ConnectionCommand = {
   syntax: '[section...]',
   complexity: 'O(1)',
   inTransaction: 'queued',
-  run: (_client, args, server) => renderInfo(server, args),
+  followsWrites: true,
+  run(client, args, server) {
+    const { keyCounter, node } = server;
+    const render = (): VerbatimReply => renderInfo(server, args, client.account.rights);
+    const mustCount =
+      parseSections(args).has('keyspace') &&
+      node.state().phase === 'serving' &&
+      (args.length > 0 || !keyCounter.isRecent);
+    return mustCount ? keyCounter.refresh().then(render) : render();
+  },
 };

@@ -18,6 +18,7 @@ export const reset: ConnectionCommand = {
   inTransaction: 'immediate',
   run(client, _args, server) {
     noteFormerChoice(client);
+    server.monitors.remove(client);
     server.places?.logIn(client.link.ends, undefined);
     client.reset(server.defaultBucket() ?? client.bucket, server.access.defaultAccount);
     return RESET;

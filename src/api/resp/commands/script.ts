@@ -25,7 +25,7 @@ export const script = container({
       since: '2.6.0',
       usage: '<script>',
       summary: 'Make a script known to the whole cluster. Returns its SHA-1.',
-      answersLater: true,
+      precedesTransaction: true,
       run(client, [source], { node }) {
         const refusal =
           refusalOfBucket(client) ?? refusalOfSource(hashOf(source!), source!, node.level.inUse);

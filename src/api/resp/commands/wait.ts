@@ -5,14 +5,41 @@
 import { placesOf } from '../../../base/key-places.js';
 import { NOT_AN_INTEGER } from '../../../store/arguments.js';
 import { replicationOf } from '../../../store/replication/index.js';
+import { ErrorReply } from '../../../store/reply.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 import { invalidArgument } from '../messages.js';
+import type { ServerState } from '../server-state.js';
+import type { ClientSession } from '../session.js';
 import { integer } from '../words.js';
 import { promisedCopies } from './promised-copies.js';
 
 /** A timeout of 0 waits as long as a timer can. */
 const FOREVER_MS = 2 ** 31 - 1;
 const NO_KEY = Buffer.alloc(0);
+
+export function parseTimeout(word: Buffer | undefined): number | ErrorReply {
+  const timeoutMs = integer(word);
+  if (timeoutMs === undefined) return invalidArgument('timeout is not an integer or out of range');
+  if (timeoutMs < 0) return invalidArgument('timeout is negative');
+  return timeoutMs === 0 ? FOREVER_MS : Math.min(timeoutMs, FOREVER_MS);
+}
+
+/** Resolves to the number of followers that have the client's writes, after these have been answered. */
+export function waitForReplicas(
+  client: ClientSession,
+  replicas: number,
+  timeoutMs: number,
+  { node }: ServerState,
+): Promise<number> {
+  const { bucket, link } = client;
+  const chosen = replicationOf(bucket).copiesOf(bucket);
+  if (chosen !== undefined) {
+    const copies = promisedCopies(client, chosen);
+    return link.idle().then(() => copies - 1);
+  }
+  const slot = placesOf(bucket).slotOf(client.lastWrittenKey ?? NO_KEY);
+  return link.idle().then(() => node.waitForReplicas(slot, Math.max(0, replicas), timeoutMs, bucket));
+}
 
 export const wait: ConnectionCommand = {
   ...KEYLESS,
@@ -28,19 +55,7 @@ export const wait: ConnectionCommand = {
   run(client, args, server) {
     const replicas = integer(args[0]);
     if (replicas === undefined) return NOT_AN_INTEGER;
-    const timeoutMs = integer(args[1]);
-    if (timeoutMs === undefined) return invalidArgument('timeout is not an integer or out of range');
-    if (timeoutMs < 0) return invalidArgument('timeout is negative');
-    const chosen = replicationOf(client.bucket).copiesOf(client.bucket);
-    if (chosen !== undefined) {
-      const copies = promisedCopies(client, chosen);
-      return client.link.idle().then(() => copies - 1);
-    }
-    const { node } = server;
-    const slot = placesOf(client.bucket).slotOf(client.lastWrittenKey ?? NO_KEY);
-    const limitMs = timeoutMs === 0 ? FOREVER_MS : Math.min(timeoutMs, FOREVER_MS);
-    // Earlier writes must be answered first.
-    const { bucket } = client;
-    return client.link.idle().then(() => node.waitForReplicas(slot, Math.max(0, replicas), limitMs, bucket));
+    const timeoutMs = parseTimeout(args[1]);
+    return timeoutMs instanceof ErrorReply ? timeoutMs : waitForReplicas(client, replicas, timeoutMs, server);
   },
 };

@@ -3,6 +3,7 @@
  *
  * A message stands behind the replies to all requests that were read before it. So a client that gets an old value and then the message forgets it, and
  * one that asks after the message gets the new value. Its own writes are told right behind their replies: what it reads next is never older than they are.
+ * With REDIRECT the messages go to another connection, and have no order with the replies, as in Redis.
  */
 import { rightTo } from '../../../access/commands.js';
 import type { Denial, Rights } from '../../../access/rights.js';
@@ -11,7 +12,7 @@ import type { ReadConsistency } from '../../../replication/request.js';
 import type { CommandDefinition } from '../../../store/command.js';
 import type { Change } from '../../../store/feed/change-history.js';
 import { replicationOf } from '../../../store/replication/index.js';
-import { PushReply } from '../../../store/reply.js';
+import { PushReply, type Reply } from '../../../store/reply.js';
 import { ONE_KEY } from '../../../store/shapes.js';
 import type { BucketDescription } from '../../../store/types.js';
 import { bulk } from '../words.js';
@@ -21,6 +22,9 @@ import type { Tracking } from './tracking.js';
 
 const TRACKING_RIGHT = rightTo('client|tracking')!;
 const INVALIDATE = bulk('invalidate');
+const MESSAGE = bulk('message');
+const INVALIDATION_CHANNEL = bulk('__redis__:invalidate');
+const REDIRECT_BROKEN = bulk('tracking-redir-broken');
 /** For NOLOOP: own writes that are remembered until the watch tells of them, and the longest value. Others are told like the writes of other clients. */
 const MOST_OWN_WRITES = 1000;
 const LONGEST_OWN_VALUE = 1024;
@@ -32,11 +36,17 @@ interface TrackedClient {
   readonly protocol: 2 | 3;
   readonly readConsistency: ReadConsistency;
   readonly transaction: unknown;
+  readonly isSubscriber: boolean;
   readonly link: {
     readonly unsentBytes: number;
     push(message: PushReply): void;
     destroy(): void;
   };
+}
+
+function push({ link }: TrackedClient, message: readonly Reply[]): void {
+  if (link.unsentBytes > LIMITS.maxSubscriberBacklogBytes) link.destroy();
+  else link.push(new PushReply([message]));
 }
 
 /** Why a user may not hear of all keys with this prefix; undefined: it may. It could list and read them as well. */
@@ -60,6 +70,8 @@ export interface TrackingMode {
   readonly keeps: 'all' | 'chosen' | 'all but chosen';
   /** NOLOOP: it knows what it writes. */
   readonly knowsOwnWrites: boolean;
+  /** REDIRECT: the connection that gets the messages. `find` returns undefined when it has closed. */
+  readonly redirect: { readonly id: number; find(): TrackedClient | undefined } | undefined;
 }
 
 /** What a client has written, and so knows. */
@@ -88,6 +100,15 @@ export class ClientTracking implements KeyHolder {
     this.#client = client;
     this.bucket = client.bucket;
     this.mode = mode;
+  }
+
+  /** The id of the connection that gets the messages, or 0 if the client gets them itself. */
+  get redirectId(): number {
+    return this.mode.redirect?.id ?? 0;
+  }
+
+  get isRedirectBroken(): boolean {
+    return this.mode.redirect !== undefined && this.mode.redirect.find() === undefined;
   }
 
   /** CLIENT CACHING was called for the next command. */
@@ -129,6 +150,8 @@ export class ClientTracking implements KeyHolder {
       if (this.#ownWrites.length > MOST_OWN_WRITES) this.#ownWrites.shift();
       return false;
     }
+    // On another connection the message could arrive before the write has happened, so it is left to the watch.
+    if (this.mode.redirect !== undefined) return false;
     return isBroadcast ? id === this.bucket.id && this.listensTo(key) : bucket.remove(key, this);
   }
 
@@ -172,14 +195,18 @@ export class ClientTracking implements KeyHolder {
     this.#tracking.access.follow();
     const client = this.#client;
     if (keys === undefined) this.#ownWrites = [];
-    // Without protocol 3 there are no messages between replies.
-    if (client?.protocol !== 3) return;
-    const isTooSlow = client.link.unsentBytes > LIMITS.maxSubscriberBacklogBytes;
-    if (isTooSlow) client.link.destroy();
-    else {
-      const names = keys?.map((key) => Buffer.from(key, 'latin1')) ?? null;
-      client.link.push(new PushReply([[INVALIDATE, names]]));
+    if (client === undefined) return;
+    const { redirect } = this.mode;
+    const target = redirect === undefined ? client : redirect.find();
+    if (target === undefined) {
+      if (client.protocol === 3) push(client, [REDIRECT_BROKEN, this.redirectId]);
+      return;
     }
+    const names = keys?.map((key) => Buffer.from(key, 'latin1')) ?? null;
+    // In RESP2 only a subscriber can get messages between its replies.
+    if (target.protocol === 3) push(target, [INVALIDATE, names]);
+    else if (redirect !== undefined && target.isSubscriber)
+      push(target, [MESSAGE, INVALIDATION_CHANNEL, names]);
   }
 
   /** Returns whether the user could still turn this tracking on. */
