@@ -161,8 +161,8 @@ module.exports = {
   ],
   options: {
     doNotFollow: { path: 'node_modules' },
-    // Programs in test/packages have packages of their own.
-    exclude: { path: '^(dist|test/packages)/' },
+    // Programs in test/packages and examples/service have packages of their own.
+    exclude: { path: '^(dist|test/packages|examples/service)/' },
     tsPreCompilationDeps: true,
     tsConfig: { fileName: 'tsconfig.json' },
     enhancedResolveOptions: {
