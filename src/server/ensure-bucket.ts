@@ -12,7 +12,7 @@ import type { NodeServer } from './types.js';
 
 type Properties = Readonly<Record<string, string | number | boolean | undefined>>;
 
-/** Returns the properties under the names of the configuration file, with defaults. Those of n, r and w depend on the cluster's size. */
+/** Returns the properties under the names of the configuration file, with defaults. The counts n, r and w have none, because they follow the cluster's size. */
 function listProperties(bucket: BucketSpecification): Properties {
   const {
     replication,

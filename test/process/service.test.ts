@@ -91,7 +91,7 @@ class Customer {
 }
 
 test('the tests of the example pass', async () => {
-  const program = await runNode(['--test', '--test-reporter=tap', 'app.test.js'], { directory });
+  const program = await runNode(['--test', '--test-reporter=tap', 'test.js'], { directory });
   expect([await end(program), program.output()]).toEqual([0, expect.stringContaining('# pass 3')]);
 });
 
