@@ -124,7 +124,8 @@ export class Generation {
     for (let round = 0; round < MAX_SETTLING_ROUNDS; round++) {
       const callsBefore = this.#busyCalls;
       await Promise.allSettled(this.#busy);
-      await new Promise<void>(defer);
+      // A round trip lets the application react to the answers, even when all timers were fake before this module loaded.
+      await this.#thread.order({ kind: 'ping' });
       if (this.#busyCalls === callsBefore) return;
     }
   }

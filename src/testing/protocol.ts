@@ -21,7 +21,7 @@ export interface TestPorts {
 }
 
 export type Order =
-  | { readonly kind: 'start' | 'reset' | 'heal' | 'leader' | 'end-waits' }
+  | { readonly kind: 'start' | 'reset' | 'heal' | 'leader' | 'end-waits' | 'ping' }
   | { readonly kind: 'kill' | 'restart' | 'isolate'; readonly node: string }
   | { readonly kind: 'create-bucket'; readonly node: string; readonly policy: unknown }
   | { readonly kind: 'advance'; readonly durationMs: number };

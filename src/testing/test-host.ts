@@ -109,6 +109,8 @@ export class TestHost {
       case 'end-waits':
         for (const { calls } of nodes.running) calls.endWaits();
         break;
+      case 'ping':
+        break;
     }
     return undefined;
   }

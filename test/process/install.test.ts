@@ -15,6 +15,12 @@ import {
 
 afterAll(cleanUp);
 
+const TESTING_PROGRAM = `import { createTestStore, type TestStore } from 'quoin/testing';
+const store: TestStore = await createTestStore();
+console.log(String(await store.bucket().increment('visits', 1, { ttlMs: 60_000 })));
+await store.stop();
+`;
+
 test(
   'installs from the packed file, for strict TypeScript, as an ES module, and for a program of version 0.2',
   async () => {
@@ -31,6 +37,10 @@ test(
     await runIn(project, process.execPath, compiler, ...strict, ...bundler, 'example.mts');
     await runIn(project, process.execPath, compiler, ...strict, '--module', 'nodenext', 'example.mts');
     expect(await runIn(project, process.execPath, 'example.mjs')).toBe(EXAMPLE_OUTPUT);
+
+    writeFileSync(join(project, 'testing.mts'), TESTING_PROGRAM);
+    await runIn(project, process.execPath, compiler, ...strict, '--module', 'nodenext', 'testing.mts');
+    expect(await runIn(project, process.execPath, 'testing.mjs')).toBe('1\n');
 
     cpSync(join(ROOT, 'test/process/fixtures/program-0.2.mts'), join(project, 'released.mts'));
     await runIn(project, process.execPath, compiler, ...strict, '--module', 'nodenext', 'released.mts');

@@ -22,11 +22,15 @@ test.each(PROGRAMS)('program $index of the guide does what it says and leaves no
   expect(readdirSync(temporary)).toEqual([]);
 });
 
-test('a loader without ES modules, as jest is, can require it', async () => {
-  const code = `require('quoin/testing').createTestStore().then(async (store) => {
-    console.log(require.resolve('quoin/testing').endsWith('.cjs'), await store.bucket().increment('key'));
+test('it can be required as jest does: without ES modules, and with timers that are already fake', async () => {
+  const code = `globalThis.setImmediate = Object.assign(() => {}, { clock: {} });
+  globalThis.setTimeout = () => {};
+  require('quoin/testing').createTestStore().then(async (store) => {
+    store.bucket().once('daily', '0 3 * * *', () => store.bucket().increment('runs'), { ttlMs: 600000 });
+    await store.clock.advance(86400000);
+    console.log(require.resolve('quoin/testing').endsWith('.cjs'), await store.bucket().has('runs'));
     await store.stop();
   })`;
   const program = await runNode(['--no-experimental-require-module', '-e', code]);
-  expect([await end(program), program.output()]).toEqual([0, 'true 1\n']);
+  expect([await end(program), program.output()]).toEqual([0, 'true true\n']);
 });
