@@ -1,7 +1,9 @@
 /** A queue of BullMQ for one case, with its workers and events. All are closed when the program is over. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import Bull from 'bull';
-import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
+
+/** `BULLMQ_PACKAGE=bullmq-5` selects the previous major version. */
+const { FlowProducer, Queue, QueueEvents, Worker } = await import(process.env.BULLMQ_PACKAGE ?? 'bullmq');
 
 /** A busy machine adds this number of jobs within the time-out of a request. */
 const BULK_JOBS = 200;

@@ -20,8 +20,11 @@ async function play(place, [name, run], number) {
 
 /** Runs the large cases one at a time, because each of them keeps the group busy. */
 export async function playLargeCases(place) {
-  for (const [number, each] of Object.entries(LARGE_CASES).entries())
+  for (const [number, each] of Object.entries(LARGE_CASES).entries()) {
+    const startMs = performance.now();
     await play(place, each, `large-${number}`);
+    console.error(`${each[0]}: ${((performance.now() - startMs) / 1000).toFixed(0)} s`);
+  }
 }
 
 export default {

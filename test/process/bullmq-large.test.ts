@@ -1,23 +1,43 @@
-/** BullMQ and Bull with queues whose scripts handle many jobs at once. */
+/** BullMQ and Bull with queues whose scripts handle many jobs at once, on nodes that speak TLS to each other. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { startProcess } from '../../bench/support/processes.js';
 import { installPackages, PACKAGES_FOLDER } from '../../bench/support/redis-packages.js';
-import { QuoinCluster } from '../support/local-cluster.js';
+import { TestAuthority } from '../support/certificates.js';
+import { IS_CAMPAIGN, variants } from '../support/effort.js';
+import { Fleet } from '../support/fleet.js';
 
 const TIMEOUT_MS = 1_800_000;
 
-test(
-  'calls that handle thousands of jobs, or a very large one, in one script succeed',
-  async () => {
+async function startFleet(): Promise<Fleet> {
+  const authority = new TestAuthority();
+  onTestFinished(() => authority.remove());
+  const buckets = [{ name: 'default', replication: 'raft', keys: 'together' }];
+  // How many jobs fit into the default timeout depends on the machine and its load.
+  const fleet = await Fleet.prepare({ sections: { buckets, limits: { scriptTimeout: '60s' } } });
+  onTestFinished(() => fleet.stop());
+  for (const { id } of fleet.nodes) {
+    const tls = JSON.stringify({ ...authority.node(id), optional: true });
+    fleet.startNode(id, { words: ['--set', `security.tls=${tls}`] });
+  }
+  await fleet.untilReady();
+  await fleet.untilPreferredLeaders();
+  return fleet;
+}
+
+test.each(variants(['bullmq', 'bullmq-5']))(
+  'calls of %s that handle thousands of jobs, or a very large one, in one script succeed',
+  async (name) => {
     await installPackages();
-    // How many jobs fit into the default timeout depends on the machine and its load.
-    const cluster = await QuoinCluster.start({ args: ['--set', 'limits.scriptTimeout=60s'] });
-    onTestFinished(() => cluster.stop());
-    const args = [join(PACKAGES_FOLDER, 'run-bullmq-large.mjs'), `redis://${cluster.nodes[0]!.resp}/0`];
-    const program = await startProcess(process.execPath, args);
+    const fleet = await startFleet();
+    const terms = await fleet.listTerms();
+    const args = [join(PACKAGES_FOLDER, 'run-bullmq-large.mjs'), `redis://${fleet.node('n1').resp}/0`];
+    const program = await startProcess(process.execPath, args, { environment: { BULLMQ_PACKAGE: name } });
     onTestFinished(() => program.stop());
     expect(await program.exited, program.output()).toBe(0);
+    process.stdout.write(program.output());
+    // Only the campaign's queues are large enough to block a leader for longer than an election timeout.
+    if (IS_CAMPAIGN) expect(await fleet.listTerms(), fleet.output()).toEqual(terms);
   },
   TIMEOUT_MS,
 );

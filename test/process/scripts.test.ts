@@ -1,8 +1,7 @@
 /** Real nodes that speak TLS to each other: no script costs them their leader or their life, and a killed leader loses no popped element. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { waitFor } from '../../bench/support/wait.js';
 import { TestAuthority } from '../support/certificates.js';
-import { Fleet, PATIENCE_MS, portOf } from '../support/fleet.js';
+import { Fleet, portOf } from '../support/fleet.js';
 import { RespClient, RespError } from '../support/resp-client.js';
 
 const authority = new TestAuthority();
@@ -27,19 +26,11 @@ async function connectToFollower(): Promise<{ client: RespClient; leader: string
   return { client, leader };
 }
 
-async function listTerms(): Promise<unknown> {
-  const groups = await Promise.all(fleet.nodes.map(({ id }) => fleet.groups(id)));
-  return groups.map((list) => list.map(({ local }) => local?.term));
-}
-
 beforeAll(async () => {
   const buckets = [{ name: 'default', replication: 'raft', keys: 'together' }];
   fleet = await Fleet.prepare({ sections: { buckets, limits: { scriptTimeout: '10s' } } });
   await startNodes(fleet.nodes.map(({ id }) => id));
-  // Leadership first moves to the preferred member of each group.
-  const isSettled = async (): Promise<boolean> =>
-    (await fleet.groups('n1')).every(({ leader, members }) => leader === members[0]);
-  await waitFor('the preferred leaders', PATIENCE_MS, async () => (await isSettled()) || undefined, 200);
+  await fleet.untilPreferredLeaders();
 });
 
 afterAll(async () => {
@@ -49,7 +40,7 @@ afterAll(async () => {
 
 test('hostile scripts get an error, change nothing, move no leader, and do not come back after a restart', async () => {
   const { client } = await connectToFollower();
-  const terms = await listTerms();
+  const terms = await fleet.listTerms();
   for (const source of [
     "redis.call('set', KEYS[1], 1) while true do end",
     "redis.call('set', KEYS[1], 1) local s = 'x' while true do s = s .. s end",
@@ -61,7 +52,7 @@ test('hostile scripts get an error, change nothing, move no leader, and do not c
   const fill =
     "for i = 1, ARGV[1] do redis.call('zadd', KEYS[1], i, i) end return redis.call('zcard', KEYS[1])";
   expect(await client.call('EVAL', fill, 1, 'large', 50_000)).toBe(50_000);
-  expect(await listTerms()).toEqual(terms);
+  expect(await fleet.listTerms()).toEqual(terms);
 
   const ids = fleet.nodes.map(({ id }) => id);
   await fleet.kill(...ids);

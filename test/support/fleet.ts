@@ -284,6 +284,19 @@ export class Fleet {
     return await waitFor(`a leader of group ${group} in the eyes of ${via}`, PATIENCE_MS, ask, ASK_EVERY_MS);
   }
 
+  /** Resolves once leadership has moved to the preferred member of each group, after which terms stay as they are. */
+  async untilPreferredLeaders(): Promise<void> {
+    const isSettled = async (): Promise<true | undefined> =>
+      (await this.groups('n1')).every(({ leader, members }) => leader === members[0]) || undefined;
+    await waitFor('the preferred leaders', PATIENCE_MS, isSettled, ASK_EVERY_MS);
+  }
+
+  /** Returns each node's term in each group. */
+  async listTerms(): Promise<(number | undefined)[][]> {
+    const groups = await Promise.all(this.nodes.map(({ id }) => this.groups(id)));
+    return groups.map((list) => list.map(({ local }) => local?.term));
+  }
+
   /** What every process of the fleet has said, for error messages. */
   output(): string {
     return this.#everStarted
