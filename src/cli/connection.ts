@@ -115,6 +115,7 @@ interface Target extends TypedSeed {
 export function tlsFilesOf(
   options: Pick<NodeOptions, 'ca' | 'cert' | 'key'>,
   { environment }: CliIo,
+  optionPrefix = '--',
 ): TlsOptions | undefined {
   const { ca = environment.QUOIN_CA, cert = environment.QUOIN_CERT } = options;
   const { key = environment.QUOIN_KEY ?? cert } = options;
@@ -125,7 +126,11 @@ export function tlsFilesOf(
       try {
         return [name, readFileSync(path)];
       } catch (cause) {
-        throw new QuoinError('USAGE', `--${name}: cannot read ${path}: ${asError(cause).message}`, { cause });
+        throw new QuoinError(
+          'USAGE',
+          `${optionPrefix}${name}: cannot read ${path}: ${asError(cause).message}`,
+          { cause },
+        );
       }
     }),
   );
@@ -192,6 +197,17 @@ export async function withCommands<Result>(
   const answer = await askSeeds(targets, timeoutMs);
   const { clusterId } = answer;
   return await useCommands({ seeds: redisSeeds(answer, targets), clusterId, timeoutMs }, action);
+}
+
+/** Returns the addresses of the Redis protocol, for commands that open connections of their own, and the bucket of the URL. */
+export async function findSeeds(
+  options: NodeOptions,
+  io: CliIo,
+): Promise<Pick<CommandsOptions, 'seeds' | 'clusterId'> & { readonly bucket: string | undefined }> {
+  const targets = targetsOf(options, io);
+  const answer = await askSeeds(targets, options.timeout);
+  const bucket = targets.find((target) => target.bucket !== undefined)?.bucket;
+  return { seeds: redisSeeds(answer, targets), clusterId: answer.clusterId, bucket };
 }
 
 /** Runs `action` with a connected client, and always closes the client afterwards. */

@@ -46,6 +46,10 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, LoadCommand>>>> 
     restore: async () => (await import('./commands/restore.js')).addRestoreCommand,
     verify: async () => (await import('./commands/verify.js')).addVerifyCommand,
   },
+  'From and to Redis:': {
+    import: async () => (await import('./commands/import.js')).addImportCommand,
+    export: async () => (await import('./commands/export.js')).addExportCommand,
+  },
   'Testing and measuring:': {
     bench: async () => (await import('./commands/bench.js')).addBenchCommand,
     sim: async () => (await import('./commands/sim.js')).addSimCommand,

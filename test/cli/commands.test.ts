@@ -34,6 +34,8 @@ const COMMANDS = [
   ['cluster', 'plan'],
   ['cluster', 'remove'],
   ['cluster', 'replace'],
+  ['import'],
+  ['export'],
   ['proxy'],
   ['completion'],
   ['sim'],

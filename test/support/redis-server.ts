@@ -9,7 +9,7 @@ export interface RedisServer {
   stop(): Promise<void>;
 }
 
-function freePort(): Promise<number> {
+export function freePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer();
     server.once('error', reject);
@@ -23,11 +23,24 @@ function freePort(): Promise<number> {
 
 const START_DEADLINE_MS = 20_000;
 
-export async function startRedisServer(): Promise<RedisServer> {
+/** `options` are further arguments, such as `--requirepass secret`. */
+export async function startRedisServer(...options: string[]): Promise<RedisServer> {
   const port = await freePort();
   const child = spawn(
     'redis-server',
-    ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--appendonly', 'no', '--daemonize', 'no'],
+    [
+      '--port',
+      String(port),
+      '--bind',
+      '127.0.0.1',
+      '--save',
+      '',
+      '--appendonly',
+      'no',
+      '--daemonize',
+      'no',
+      ...options,
+    ],
     { stdio: 'ignore' },
   );
   const start: { failure?: Error } = {};

@@ -9,10 +9,12 @@ import { parseConfiguration } from '../../src/server/configuration/index.js';
 
 const READY_MS = 120_000;
 
-export async function startSingleNode(): Promise<ServedNode> {
+/** `sections` are further sections of the configuration. */
+export async function startSingleNode(sections: object = {}): Promise<ServedNode> {
   const directory = await mkdtemp(join(tmpdir(), 'quoin-single-'));
   const port = await freeBasePort(quoinPortOffsets(1));
   const configuration = {
+    ...sections,
     node: { id: 'n1', dataDir: directory },
     listen: { resp: `127.0.0.1:${port}`, http: `127.0.0.1:${port + 1000}`, grpc: `127.0.0.1:${port + 2000}` },
   };

@@ -249,6 +249,10 @@ export async function* readBackup(
 const LARGEST_PIECE_BYTES = 256 * 1024 * 1024;
 
 function checkMark(mark: Buffer, release: Release): void {
+  if (/^(REDIS\d{4}|VALKEY\d{3})/.test(mark.toString('latin1')))
+    throw new QuoinError('BACKUP_DAMAGED', 'this is an RDB file of Redis or Valkey, not a backup of Quoin', {
+      remedy: 'Read it with quoin import FILE.',
+    });
   if (!mark.subarray(0, MARK.length).equals(MARK)) throw damaged('this is not a backup');
   const version = mark[MARK.length]!;
   if (version !== VERSION)

@@ -19,12 +19,12 @@ for (let byte = 0; byte < 256; byte++) {
   lowTable[byte] = low;
 }
 
-/** The checksum as it follows the bytes: little-endian. */
-export function crc64(bytes: Buffer): Buffer {
-  let high = 0;
-  let low = 0;
-  for (const byte of bytes) {
-    const index = (low ^ byte) & 0xff;
+/** The checksum as it follows the bytes: little-endian. `previous` is the checksum of the bytes before these. */
+export function crc64(bytes: Buffer, previous?: Buffer): Buffer {
+  let high = previous?.readInt32LE(4) ?? 0;
+  let low = previous?.readInt32LE() ?? 0;
+  for (let at = 0; at < bytes.length; at++) {
+    const index = (low ^ bytes[at]!) & 0xff;
     low = ((low >>> 8) | (high << 24)) ^ lowTable[index]!;
     high = (high >>> 8) ^ highTable[index]!;
   }

@@ -156,7 +156,7 @@ class Items {
   }
 }
 
-function readEntries(reader: DumpReader): StreamEntry[] {
+export function readEntries(reader: DumpReader): StreamEntry[] {
   const entries: StreamEntry[] = [];
   // Common fields are stored with each entry, so a short dump can stand for very many bytes.
   let sizeBytes = 0;

@@ -1,0 +1,128 @@
+/** Compares a running source with Quoin, key by key. */
+import { LIMITS } from '../../base/limits.js';
+import { EMPTY } from '../../store/arguments.js';
+import { decodeKey, KeyReader } from '../redis/key-reader.js';
+import type { RedisServer } from '../redis/servers.js';
+import type { Destination } from './destinations.js';
+import { type Difference, type Fingerprint, findDifference, takeFingerprint } from './fingerprint.js';
+import type { ImportJob } from './job.js';
+import { listSourceDatabases } from './scan-copy.js';
+
+export interface DifferingKey {
+  readonly database: number;
+  readonly key: Buffer;
+  readonly difference: Difference;
+}
+
+/** One database on all masters. */
+interface SourceDatabase {
+  readonly source: RedisServer;
+  readonly masters: readonly KeyReader[];
+  readonly database: number;
+}
+
+/** Yields, page by page, the keys of a bucket that the source lacks. */
+export async function* findExtraKeys(
+  quoin: KeyReader,
+  { bucket }: Destination,
+  { source, masters, database }: SourceDatabase,
+): AsyncGenerator<Buffer[], void, undefined> {
+  for await (const page of quoin.scan(bucket))
+    for (const [index, master] of masters.entries()) {
+      const keys = page.filter((key) => source.findMaster(key) === index);
+      const counts = await master.callEach(String(database), 'EXISTS', keys);
+      yield keys.filter((_, at) => counts[at] === 0);
+    }
+}
+
+async function takeFingerprints(
+  reader: KeyReader,
+  database: string,
+  keys: readonly Buffer[],
+  nowMs: number,
+): Promise<(Fingerprint | undefined)[]> {
+  const fingerprints: (Fingerprint | undefined)[] = [];
+  for await (const dumped of reader.read(database, keys))
+    fingerprints.push(takeFingerprint(decodeKey(dumped), nowMs));
+  return fingerprints;
+}
+
+export interface ExpectedKeys {
+  readonly database: number;
+  readonly keys: readonly Buffer[];
+  /** What the source has for each key. */
+  readonly fingerprints: readonly (Fingerprint | undefined)[];
+  /** The time of the fingerprints. */
+  readonly nowMs: number;
+}
+
+/** Compares keys of the source with those in a bucket. Without a bucket all of them are missing. */
+export async function compareKeys(
+  quoin: KeyReader,
+  destination: Destination | undefined,
+  { database, keys, fingerprints, nowMs }: ExpectedKeys,
+): Promise<DifferingKey[]> {
+  const readable = keys.map((key) => (key.length > LIMITS.maxKeyBytes ? EMPTY : key));
+  const copies =
+    destination === undefined ? [] : await takeFingerprints(quoin, destination.bucket, readable, nowMs);
+  return keys.flatMap((key, at) => {
+    const expected = fingerprints[at];
+    const difference = findDifference(expected, readable[at] === key ? copies[at] : undefined);
+    const hasJustExpired =
+      difference === 'missing' && expected?.expiresAtMs !== 0 && (expected?.expiresAtMs ?? 0) <= Date.now();
+    return difference === undefined || hasJustExpired ? [] : [{ database, key, difference }];
+  });
+}
+
+export class LiveComparison {
+  /** The number of the source's keys that have been compared. */
+  keyCount = 0;
+  readonly masters: readonly KeyReader[];
+  readonly #job: ImportJob;
+  readonly #source: RedisServer;
+  readonly #quoin: KeyReader;
+
+  constructor(job: ImportJob, source: RedisServer) {
+    this.#job = job;
+    this.#source = source;
+    this.masters = source.connect(job.connections).map((connection) => new KeyReader(connection));
+    this.#quoin = new KeyReader(job.connections.open(job.quoin));
+  }
+
+  /** Returns the selected databases in which the source has keys. */
+  async listDatabases(): Promise<Set<number>> {
+    const databases = new Set<number>();
+    for (const master of this.masters)
+      for (const database of await listSourceDatabases(this.#job, master)) databases.add(database);
+    return databases;
+  }
+
+  /** Yields the differences page by page. A page may have none. */
+  async *compareDatabase(database: number): AsyncGenerator<DifferingKey[], void, undefined> {
+    for (const master of this.masters)
+      for await (const keys of master.scan(String(database))) {
+        this.keyCount += keys.length;
+        yield await this.compare(database, keys);
+      }
+    const destination = await this.#job.destinations.find(database, this.#quoin.connection);
+    if (destination === undefined) return;
+    for await (const keys of findExtraKeys(this.#quoin, destination, {
+      source: this.#source,
+      masters: this.masters,
+      database,
+    }))
+      yield keys.map((key) => ({ database, key, difference: 'extra' }));
+  }
+
+  async compare(database: number, anyKeys: readonly Buffer[]): Promise<DifferingKey[]> {
+    const destination = await this.#job.destinations.find(database, this.#quoin.connection);
+    const differing: DifferingKey[][] = [];
+    for (const [index, master] of this.masters.entries()) {
+      const keys = anyKeys.filter((key) => this.#source.findMaster(key) === index);
+      const nowMs = Date.now();
+      const fingerprints = await takeFingerprints(master, String(database), keys, nowMs);
+      differing.push(await compareKeys(this.#quoin, destination, { database, keys, fingerprints, nowMs }));
+    }
+    return differing.flat();
+  }
+}

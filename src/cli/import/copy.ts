@@ -1,0 +1,159 @@
+/** An import that copies the source once. It replaces keys of the same name, and removes others only with `--replace`. */
+import { existsSync, statSync } from 'node:fs';
+import { QuoinError } from '../../base/errors.js';
+import { withoutLogin } from '../../client/typed-url.js';
+import { keysText, sizeText } from '../backup/amounts.js';
+import { bytesOf } from '../backup/reading.js';
+import type { CliIo } from '../io.js';
+import { DiskFile } from '../rdb/disk-file.js';
+import { isTransient } from '../redis/connection.js';
+import { FullSyncNeeded, ReplicationLink, ReplicationRefused } from '../redis/replication-link.js';
+import type { RedisServer } from '../redis/servers.js';
+import { LOGGED_EVERY_MS, startProgress } from '../up/progress.js';
+import type { CopyResult, ImportJob, PreparedCopy } from './job.js';
+import { prepareScanCopy } from './scan-copy.js';
+import { type Snapshot, SnapshotCopy } from './snapshot-copy.js';
+
+const PROGRESS_EVERY_MS = 200;
+
+/** Opens a file, or copies standard input or a pipe to a temporary one, because it is read twice. */
+export async function withSnapshotFile<Result>(
+  path: string,
+  io: CliIo,
+  use: (snapshot: Snapshot) => Promise<Result>,
+): Promise<Result> {
+  // What is not a file may be an address that lacks its scheme, and has a password.
+  if (path !== '-' && !existsSync(path))
+    throw new QuoinError('NOT_FOUND', `there is no file ${withoutLogin(path)}`, {
+      remedy: 'Name an RDB file, or a server as redis://host:port.',
+    });
+  const isRegular = path !== '-' && statSync(path).isFile();
+  const input = isRegular ? new DiskFile(path, 'r') : DiskFile.createTemporary();
+  try {
+    if (!isRegular) for await (const bytes of bytesOf(path, io)) input.write(bytes);
+    return await use({ name: path === '-' ? 'the input' : path, input });
+  } finally {
+    input.close();
+  }
+}
+
+async function receiveSnapshot(
+  { io, isQuiet, connections }: ImportJob,
+  link: ReplicationLink,
+): Promise<void> {
+  const progress = startProgress({ ...io, stdout: io.stderr }, isQuiet);
+  const show = (): void => {
+    const { sizeBytes } = link.snapshot;
+    const state = sizeBytes === 0 ? 'waiting for' : `received ${sizeText(sizeBytes)} of`;
+    progress.update(`${state} the snapshot of ${link.address}`);
+  };
+  const timer = setInterval(show, io.interactive ? PROGRESS_EVERY_MS : LOGGED_EVERY_MS);
+  const disconnect = (): void => link.disconnect();
+  const { signal } = connections.policy;
+  signal.addEventListener('abort', disconnect);
+  try {
+    signal.throwIfAborted();
+    await link.receiveSnapshot();
+  } catch (error) {
+    signal.throwIfAborted();
+    if (!isTransient(error)) throw error;
+    throw new QuoinError(error.code, `no snapshot was received: ${error.message}`, {
+      cause: error,
+      remedy: 'See the log of Redis, and try again. With --scan the keys are copied without a snapshot.',
+    });
+  } finally {
+    signal.removeEventListener('abort', disconnect);
+    clearInterval(timer);
+    progress.end();
+  }
+}
+
+/**
+ * Receives a snapshot from one master after the other, and calls `use` with the links, or with undefined if the keys have to be copied
+ * by SCAN. `received` is called for each link as soon as it has its snapshot.
+ */
+export async function withLinks<Result>(
+  job: ImportJob,
+  source: RedisServer,
+  received: (link: ReplicationLink) => void,
+  use: (links: readonly ReplicationLink[] | undefined) => Promise<Result>,
+): Promise<Result> {
+  const links: ReplicationLink[] = [];
+  let reason = 'as --scan says';
+  try {
+    for (const master of job.scans ? [] : source.masters) {
+      const link = new ReplicationLink(master);
+      links.push(link);
+      try {
+        await receiveSnapshot(job, link);
+      } catch (error) {
+        if (!(error instanceof ReplicationRefused)) throw error;
+        reason = `because ${link.address} refuses PSYNC (${error.message})`;
+        for (const opened of links.splice(0)) opened.close();
+        break;
+      }
+      received(link);
+    }
+    if (links.length === 0)
+      job.warn(
+        `copying by SCAN and DUMP, ${reason}. This is not a snapshot: what is written, renamed or deleted meanwhile may be missed, so stop the writers first`,
+      );
+    return await use(links.length === 0 ? undefined : links);
+  } finally {
+    for (const link of links) link.close();
+  }
+}
+
+export async function inspectSnapshots(
+  job: ImportJob,
+  links: readonly ReplicationLink[],
+): Promise<SnapshotCopy> {
+  const snapshots = links.map(({ address, snapshot }) => ({
+    name: `the snapshot of ${address}`,
+    input: snapshot,
+  }));
+  return (await SnapshotCopy.inspect(job, snapshots)).checkSupport();
+}
+
+async function write(job: ImportJob, copy: PreparedCopy): Promise<CopyResult> {
+  const connection = job.connections.open(job.quoin);
+  for (const database of copy.databases) {
+    const { bucket, name } = (await job.destinations.find(database, connection))!;
+    const count = Number(await connection.call(bucket, 'DBSIZE'));
+    if (job.replaces) await connection.call(bucket, 'FLUSHDB');
+    else if (count > 0)
+      job.warn(
+        `the bucket ${name} already has ${keysText(count)}; keys that the source lacks stay, unless you add --replace`,
+      );
+  }
+  return await copy.write();
+}
+
+export async function importFile(job: ImportJob, snapshot: Snapshot): Promise<CopyResult> {
+  return await write(job, (await SnapshotCopy.inspect(job, [snapshot])).checkSupport());
+}
+
+/** Throws if the masters of a cluster do not have the slots that they had at the start, so keys may have moved between two snapshots. */
+export async function checkSlots(job: ImportJob, source: RedisServer): Promise<void> {
+  if (!source.isCluster) return;
+  const connection = job.connections.open({ seeds: source.masters, isQuoin: false });
+  const slots = await connection.call('0', 'CLUSTER', 'SLOTS').finally(() => connection.close());
+  if (!source.hasLayout(slots)) throw new FullSyncNeeded('slots of the source have moved to other masters');
+}
+
+export function importServer(job: ImportJob, source: RedisServer): Promise<CopyResult> {
+  return withLinks(
+    job,
+    source,
+    (link) => link.disconnect(),
+    async (links) => {
+      if (links !== undefined) await checkSlots(job, source);
+      const result = await write(
+        job,
+        await (links ? inspectSnapshots(job, links) : prepareScanCopy(job, source)),
+      );
+      if (links === undefined) await checkSlots(job, source);
+      return result;
+    },
+  );
+}

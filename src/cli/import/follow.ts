@@ -1,0 +1,274 @@
+/**
+ * `quoin import --follow`: copies the source, and keeps the buckets equal to it until the process is asked to stop.
+ *
+ * The work is done in rounds. Each begins with a full copy of all masters into emptied buckets, and lasts until one of them needs a new one.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { QuoinError } from '../../base/errors.js';
+import type { Seed } from '../../client/discovery.js';
+import { RespError } from '../../client/resp-reader.js';
+import { EMPTY } from '../../store/arguments.js';
+import { Connections, isTransient } from '../redis/connection.js';
+import { parsePosition } from '../redis/key-reader.js';
+import { KeyWriter } from '../redis/key-writer.js';
+import { FullSyncNeeded, type ReplicationLink } from '../redis/replication-link.js';
+import { UnsupportedKeys } from '../redis/report.js';
+import { RedisServer } from '../redis/servers.js';
+import { LiveComparison } from './comparison.js';
+import { checkSlots, inspectSnapshots, withLinks } from './copy.js';
+import { type Destination, describeMissingBucket } from './destinations.js';
+import { ExpiringKeys } from './expiring-keys.js';
+import { Follower } from './follower.js';
+import type { CopyResult, ImportJob } from './job.js';
+import { Mirror } from './mirror.js';
+import { admitKey, prepareScanCopy } from './scan-copy.js';
+
+const STATUS_EVERY_MS = 1000;
+const ROUND_PAUSE_MS = 1000;
+/** The shortest pause between two passes over a source that does not replicate. */
+const PASS_PAUSE_MS = 1000;
+
+export type FollowStatus =
+  | {
+      readonly commands: number;
+      /** The bytes of the replication stream that Quoin lacks, or undefined while a master does not answer. */
+      readonly lagBytes: number | undefined;
+    }
+  /** A pass over a source that does not replicate has ended. */
+  | { readonly changedKeys: number; readonly passMs: number };
+
+export interface FollowListener {
+  copied(result: CopyResult): Promise<void>;
+  status(status: FollowStatus): void;
+  /** Announces another full copy. */
+  restarted(reason: string): void;
+}
+
+function pause(durationMs: number, signal: AbortSignal): Promise<void> {
+  return delay(durationMs, undefined, { signal }).catch(() => undefined);
+}
+
+class Following {
+  readonly #job: ImportJob;
+  readonly #listener: FollowListener;
+  /** The first request to stop lets the import catch up, and the second one ends it. */
+  readonly #stop = new AbortController();
+  readonly #abort = new AbortController();
+  readonly #claimed = new Map<number, Destination>();
+  /** The replication ids of the last complete copy. Undefined before the first one. */
+  #history: readonly string[] | undefined;
+  #masters: readonly Seed[] = [];
+
+  constructor(job: ImportJob, listener: FollowListener) {
+    this.#job = job;
+    this.#listener = listener;
+  }
+
+  stop(again: boolean): void {
+    this.#stop.abort();
+    if (again || this.#history === undefined)
+      this.#abort.abort(
+        new QuoinError('CLOSED', 'the import was stopped before Quoin had all keys', {
+          remedy: 'Run it again.',
+        }),
+      );
+  }
+
+  async run(seed: Seed): Promise<void> {
+    for (;;)
+      try {
+        await this.#runRound(seed);
+        return;
+      } catch (error) {
+        const isOutage = isTransient(error) && this.#history !== undefined && !this.#stop.signal.aborted;
+        if (!(error instanceof FullSyncNeeded) && !isOutage) throw error;
+        this.#listener.restarted((error as QuoinError).message);
+        await pause(ROUND_PAUSE_MS, this.#abort.signal);
+      }
+  }
+
+  async #runRound(seed: Seed): Promise<void> {
+    const round = new AbortController();
+    const { timeoutMs } = this.#job.connections.policy;
+    const connections = new Connections({
+      timeoutMs,
+      mayRetry: (failedForMs) => !this.#stop.signal.aborted || failedForMs < timeoutMs,
+      signal: AbortSignal.any([round.signal, this.#abort.signal]),
+    });
+    const job = { ...this.#job, connections };
+    try {
+      const source = await RedisServer.find(seed, job.quoin, connections, this.#masters);
+      this.#masters = source.isCluster ? source.masters : [];
+      const mirror = new Mirror(job, source, this.#claimed);
+      await withLinks(
+        job,
+        source,
+        (link) => link.startStream(),
+        (links) =>
+          links === undefined
+            ? this.#poll(job, source, mirror)
+            : this.#replicate(job, source, mirror, links, round),
+      );
+      await checkSlots(job, source);
+      await mirror.finish();
+    } finally {
+      connections.close();
+    }
+  }
+
+  async #replicate(
+    job: ImportJob,
+    source: RedisServer,
+    mirror: Mirror,
+    links: readonly ReplicationLink[],
+    round: AbortController,
+  ): Promise<void> {
+    const copy = await inspectSnapshots(job, links);
+    const history = links.map(({ replicationId }) => replicationId);
+    const previous = this.#history;
+    const isNewHistory =
+      previous === undefined ? !job.replaces : !history.some((id) => previous.includes(id));
+    await checkReadRights(job, source);
+    await mirror.reset(copy.databases, copy.keyCount === 0 && isNewHistory);
+    const expiring = new ExpiringKeys();
+    const result = await copy.write(expiring);
+    for (const { snapshot } of links) snapshot.clear();
+    this.#history = history;
+    await this.#listener.copied(result);
+
+    const followers = source.connect(job.connections).map((connection, index) => {
+      const [link, streamDatabase] = [links[index]!, copy.streamDatabases[index]!];
+      return new Follower({
+        job,
+        mirror,
+        expiring,
+        link,
+        source: connection,
+        isCluster: source.isCluster,
+        streamDatabase,
+      });
+    });
+    const fail = (error: unknown): void => round.abort(error);
+    const ended = new AbortController();
+    const monitor = this.#monitor(job, source, followers, ended.signal).catch(fail);
+    // All followers must have ended before the next round empties the buckets.
+    await Promise.all(followers.map((follower) => follower.run(this.#stop.signal).catch(fail)));
+    ended.abort();
+    await monitor;
+    job.connections.policy.signal.throwIfAborted();
+  }
+
+  /** Reports the lag, and throws when the slots of a cluster have other masters. */
+  async #monitor(
+    job: ImportJob,
+    source: RedisServer,
+    followers: readonly Follower[],
+    ended: AbortSignal,
+  ): Promise<void> {
+    const masters = source.connect(job.connections);
+    const request = [['INFO', 'replication'], ...(source.isCluster ? [['CLUSTER', 'SLOTS']] : [])];
+    ended.addEventListener('abort', () => {
+      for (const master of masters) master.close();
+    });
+    while (!ended.aborted) {
+      const replies = await Promise.all(masters.map((master) => master.send('0', request).catch(() => [])));
+      let lagBytes = 0;
+      for (const [index, { link, appliedOffset }] of followers.entries()) {
+        const [info, slots] = replies[index]!;
+        if (Array.isArray(slots) && !source.hasLayout(slots))
+          throw new FullSyncNeeded('slots of the source have moved to other masters');
+        if (link.outage !== undefined) job.warn(`reconnecting to ${link.outage}`);
+        lagBytes +=
+          link.outage === undefined ? Math.max(0, parsePosition(info).offset - appliedOffset) : Number.NaN;
+      }
+      const commands = followers.reduce((sum, { commandCount }) => sum + commandCount, 0);
+      if (!ended.aborted)
+        this.#listener.status({ commands, lagBytes: Number.isNaN(lagBytes) ? undefined : lagBytes });
+      await pause(STATUS_EVERY_MS, ended);
+    }
+  }
+
+  /** Without replication, compares all keys again and again. The last pass begins after the request to stop. */
+  async #poll(job: ImportJob, source: RedisServer, mirror: Mirror): Promise<void> {
+    const copy = await prepareScanCopy(job, source);
+    await mirror.reset(copy.databases);
+    const result = await copy.write();
+    this.#history = [];
+    await this.#listener.copied(result);
+    const comparison = new LiveComparison(job, source);
+    const writer = new KeyWriter(job.connections.open(job.quoin));
+    for (let passMs = 0, isLast = false; !isLast; ) {
+      await pause(Math.max(PASS_PAUSE_MS, passMs), this.#stop.signal);
+      isLast = this.#stop.signal.aborted;
+      const startMs = performance.now();
+      const changedKeys = await copyDifferences(job, source, { mirror, comparison, writer });
+      passMs = Math.round(performance.now() - startMs);
+      this.#listener.status({ changedKeys, passMs });
+    }
+  }
+}
+
+/** Followers read single keys from the source, and a missing right must show before anything is written. */
+async function checkReadRights(job: ImportJob, source: RedisServer): Promise<void> {
+  for (const connection of source.connect(job.connections)) {
+    const request = [['MULTI'], ['INFO', 'replication'], ['DUMP', EMPTY], ['PTTL', EMPTY], ['EXEC']];
+    const replies = await connection.retry('0', request).finally(() => connection.close());
+    const denial = replies.find(
+      (reply) => reply instanceof RespError && /^(NOPERM|ERR unknown command)/.test(reply.message),
+    );
+    if (denial instanceof RespError)
+      throw new QuoinError(
+        'NOT_PERMITTED',
+        `--follow needs INFO, MULTI, DUMP and PTTL at ${connection.address}: ${denial.message}`,
+        {
+          remedy:
+            'Give its user the rules ~* +@read +@connection +@transaction +info +cluster|slots +psync +replconf.',
+        },
+      );
+  }
+}
+
+interface Pass {
+  readonly mirror: Mirror;
+  readonly comparison: LiveComparison;
+  readonly writer: KeyWriter;
+}
+
+/** Returns the number of keys that were written or removed. */
+async function copyDifferences(
+  job: ImportJob,
+  source: RedisServer,
+  { mirror, comparison, writer }: Pass,
+): Promise<number> {
+  const unsupported = new UnsupportedKeys();
+  let changedKeys = 0;
+  for (const database of new Set([...(await comparison.listDatabases()), ...mirror.claimed.keys()])) {
+    const destination = await mirror.claim(database);
+    for await (const differing of comparison.compareDatabase(database)) {
+      if (destination === undefined) {
+        for (const { key } of differing) unsupported.add(describeMissingBucket(database), key);
+        continue;
+      }
+      for (const [index, master] of comparison.masters.entries()) {
+        const keys = differing.map(({ key }) => key).filter((key) => source.findMaster(key) === index);
+        for await (const dumped of master.read(String(database), keys)) {
+          const key = admitKey(dumped, destination, unsupported);
+          if (key !== undefined) await writer.write(destination.bucket, key);
+          else if (dumped.dump === undefined) await writer.remove(destination.bucket, dumped.key);
+          else continue;
+          changedKeys++;
+        }
+      }
+      await writer.flush();
+    }
+  }
+  unsupported.enforce(job, 'the source is no longer followed');
+  return changedKeys;
+}
+
+/** Resolves when the process was asked to stop and Quoin has all that the source had then. */
+export async function follow(job: ImportJob, seed: Seed, listener: FollowListener): Promise<void> {
+  const following = new Following(job, listener);
+  const forgetSignals = job.io.onStop((again) => following.stop(again));
+  await following.run(seed).finally(forgetSignals);
+}

@@ -1,0 +1,249 @@
+/**
+ * Applies the replication stream of one master to Quoin.
+ *
+ * Invariant: the acknowledged offset covers only writes that Quoin has, so WAIT on the source waits for Quoin.
+ */
+import { QuoinError } from '../../base/errors.js';
+import type { Words } from '../../client/redis-transport.js';
+import { isWord } from '../../store/arguments.js';
+import { asArray, type Connection, isTransient } from '../redis/connection.js';
+import { KeyReader, parsePosition, type ReplicationPosition } from '../redis/key-reader.js';
+import { KeyWriter } from '../redis/key-writer.js';
+import { FullSyncNeeded, type ReplicationLink } from '../redis/replication-link.js';
+import { UnsupportedKeys } from '../redis/report.js';
+import { type Destination, describeMissingBucket } from './destinations.js';
+import type { ExpiringKeys } from './expiring-keys.js';
+import type { ImportJob } from './job.js';
+import type { Mirror } from './mirror.js';
+import { RepairList } from './repair-list.js';
+import { listKeys, ReplayBatch } from './replay.js';
+import { type ReplicatedCommand, ReplicationStream } from './replication-stream.js';
+import { admitKey } from './scan-copy.js';
+
+const BATCH_COMMANDS = 1000;
+/** How often an idle follower checks whether it has to stop. */
+const IDLE_MS = 100;
+const NO_LONGER_FOLLOWED = 'the source is no longer followed';
+
+export interface FollowerOptions {
+  readonly job: ImportJob;
+  readonly mirror: Mirror;
+  readonly expiring: ExpiringKeys;
+  readonly link: ReplicationLink;
+  /** An ordinary connection to the same master. */
+  readonly source: Connection;
+  readonly isCluster: boolean;
+  readonly streamDatabase: number;
+}
+
+export class Follower {
+  readonly link: ReplicationLink;
+  /** The offset up to which Quoin has all writes. */
+  appliedOffset: number;
+  commandCount = 0;
+  readonly #options: FollowerOptions;
+  readonly #stream: ReplicationStream;
+  readonly #source: KeyReader;
+  readonly #quoin: Connection;
+  readonly #repairs = new RepairList();
+  /** Each database has its own batch and connection, so a stream that alternates between databases still gives long pipelines. */
+  readonly #batches = new Map<number, ReplayBatch>();
+  readonly #connections = new Map<number, Connection>();
+  /** Commands without keys, such as PUBLISH, that follow the batches. */
+  readonly #forwarded: Words[] = [];
+
+  constructor(options: FollowerOptions) {
+    const { job, link, source, streamDatabase } = options;
+    this.#options = options;
+    this.link = link;
+    this.appliedOffset = link.snapshotOffset;
+    this.#stream = new ReplicationStream(link.snapshotOffset, streamDatabase);
+    this.#source = new KeyReader(source);
+    this.#quoin = job.connections.open(job.quoin);
+  }
+
+  /** Resolves once Quoin has all writes that the master had made when `stop` was aborted. */
+  async run(stop: AbortSignal): Promise<void> {
+    let finalOffset: number | undefined;
+    let hasAsked = false;
+    for (;;) {
+      const isIdle = !(await this.#step());
+      if (stop.aborted && (!hasAsked || isIdle)) {
+        hasAsked = true;
+        const position = await this.#requestPosition();
+        if (position !== undefined && this.#isOfStream(position)) finalOffset ??= position.offset;
+        if (position === undefined && isIdle && !this.link.hasBytes)
+          throw new QuoinError(
+            'UNREACHABLE',
+            `Quoin has all writes that arrived, but ${this.link.address} cannot confirm that these are all`,
+            {
+              remedy:
+                'If Redis was shut down while the lag was 0, nothing is missing. Otherwise run the import again.',
+            },
+          );
+      }
+      if (finalOffset !== undefined && this.appliedOffset >= finalOffset) return;
+      if (isIdle) await this.link.waitForBytes(IDLE_MS);
+    }
+  }
+
+  /** Applies the next part of the stream, and returns whether there was any. */
+  async #step(): Promise<boolean> {
+    this.#options.job.connections.policy.signal.throwIfAborted();
+    const bytes = this.link.take();
+    for (const command of this.#stream.push(bytes)) await this.#apply(command);
+    await this.#sendBatches();
+    await this.#repair();
+    this.#repairs.advance(this.#stream.offset);
+    if (!this.#repairs.hasStaleKeys) this.appliedOffset = this.#stream.offset;
+    this.link.acknowledge(this.appliedOffset);
+    return bytes.length > 0;
+  }
+
+  async #requestPosition(): Promise<ReplicationPosition | undefined> {
+    try {
+      const position = parsePosition((await this.#source.connection.send('0', [['INFO', 'replication']]))[0]);
+      return Number.isNaN(position.offset) ? undefined : position;
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+      return undefined;
+    }
+  }
+
+  /** After a restart or a failover the server has another history, until the link has continued in it. */
+  #isOfStream({ id }: ReplicationPosition): boolean {
+    return id === undefined || id === this.link.replicationId;
+  }
+
+  async #apply(command: ReplicatedCommand): Promise<void> {
+    const { database, name, words } = command;
+    const { job, isCluster } = this.#options;
+    this.commandCount++;
+    if (name === 'swapdb') throw new FullSyncNeeded('the source has swapped two databases');
+    if (name === 'restore-asking') throw new FullSyncNeeded('the source is migrating slots');
+    if (name === 'flushall' || name === 'flushdb') {
+      if (isCluster) throw new FullSyncNeeded(`${this.link.address} was flushed`);
+      await this.#flush(name === 'flushdb' ? database : undefined);
+    } else if (name === 'publish' || name === 'spublish' || name === 'script') this.#forwarded.push(words);
+    else if (name === 'move') {
+      for (const changed of [database, Number(String(words[2]))])
+        await this.#markStale(changed, words.slice(1, 2));
+    } else if (name === 'copy' && words.slice(3).some((word) => isWord(word, 'DB'))) {
+      const target = words[words.findLastIndex((word) => isWord(word, 'DB')) + 1];
+      await this.#markStale(Number(String(target)), words.slice(2, 3));
+    } else if (job.destinations.includes(database)) {
+      const keys = listKeys(command);
+      if (keys === undefined) await this.#markStale(database, await this.#requestKeys(command));
+      else await this.#replay(command, keys);
+    }
+  }
+
+  async #replay(command: ReplicatedCommand, keys: readonly Buffer[]): Promise<void> {
+    const { database, continues } = command;
+    if ((this.#batches.get(database)?.length ?? 0) >= BATCH_COMMANDS && !continues) await this.#sendBatches();
+    if (!this.#batches.has(database)) {
+      const destination = await this.#claim(database, keys);
+      if (destination === undefined) return;
+      this.#batches.set(
+        database,
+        new ReplayBatch(database, destination, this.#repairs, this.#options.expiring),
+      );
+    }
+    this.#batches.get(database)?.add(command, keys);
+  }
+
+  #connect(database: number): Connection {
+    const { job } = this.#options;
+    const connection = this.#connections.get(database) ?? job.connections.open(job.quoin);
+    this.#connections.set(database, connection);
+    return connection;
+  }
+
+  async #sendBatches(): Promise<void> {
+    const sent = [...this.#batches].map(([database, batch]) => batch.send(this.#connect(database)));
+    this.#batches.clear();
+    // A failure is thrown only when no write is in flight any more.
+    await Promise.allSettled(sent);
+    await Promise.all(sent);
+    const forwarded = this.#forwarded.splice(0);
+    // As in Redis, a message is delivered at most once.
+    if (forwarded.length > 0)
+      await this.#quoin.send('0', forwarded).catch((error: unknown) => {
+        if (!isTransient(error)) throw error;
+      });
+  }
+
+  /** Returns undefined if the database is left out. */
+  async #claim(database: number, keys: readonly Buffer[]): Promise<Destination | undefined> {
+    const { job, mirror } = this.#options;
+    const destination = await mirror.claim(database);
+    if (destination !== undefined) return destination;
+    if (job.skipsUnsupported) job.warn(`leaving out the keys ${describeMissingBucket(database)}`);
+    else {
+      const unsupported = new UnsupportedKeys();
+      for (const key of keys) unsupported.add(describeMissingBucket(database), key);
+      unsupported.enforce(job, NO_LONGER_FOLLOWED);
+    }
+    return undefined;
+  }
+
+  async #markStale(database: number, keys: readonly Buffer[]): Promise<void> {
+    if (keys.length === 0 || !this.#options.job.destinations.includes(database)) return;
+    if ((await this.#claim(database, keys)) !== undefined) this.#repairs.markStale(database, keys);
+  }
+
+  /** Asks the source for the keys of a command that Quoin does not have. */
+  async #requestKeys({ name, words }: ReplicatedCommand): Promise<Buffer[]> {
+    const [reply] = await this.#source.connection.retry('0', [['COMMAND', 'GETKEYS', ...words]]);
+    const keys = asArray(reply).filter((key) => Buffer.isBuffer(key));
+    if (keys.length > 0) return keys;
+    // These commands remove the keys of whole slots.
+    if (/^(sflush|trimslots|cluster)$/.test(name))
+      throw new FullSyncNeeded(`the source has run ${name.toUpperCase()}`);
+    if (reply instanceof Error && !/no key arguments|Invalid arguments specified/i.test(reply.message))
+      throw new QuoinError(
+        'NOT_SUPPORTED',
+        `cannot find the keys of ${name.toUpperCase()}: ${reply.message}`,
+        {
+          remedy: 'Allow COMMAND GETKEYS for the user of the source, or import with --scan.',
+        },
+      );
+    this.#options.job.warn(`leaving out the command ${name.toUpperCase()}, which Quoin does not have`);
+    return [];
+  }
+
+  /** Flushes one database, or all. Buckets that the import has not written to are left alone. */
+  async #flush(only: number | undefined): Promise<void> {
+    await this.#sendBatches();
+    for (const [database, { bucket }] of this.#options.mirror.claimed)
+      if (only === undefined || database === only) {
+        await this.#quoin.call(bucket, 'FLUSHDB');
+        this.#repairs.markFlushed(database);
+      }
+  }
+
+  async #repair(): Promise<void> {
+    if (!this.#repairs.hasStaleKeys) return;
+    const { job, mirror, expiring, isCluster } = this.#options;
+    const writer = new KeyWriter(this.#quoin);
+    const unsupported = new UnsupportedKeys();
+    for (const [database, stale] of this.#repairs.listStale()) {
+      const destination = mirror.claimed.get(database)!;
+      for await (const { keys, position } of this.#source.readAtPosition(
+        String(database),
+        stale,
+        isCluster,
+      )) {
+        if (!this.#isOfStream(position)) break;
+        for (const dumped of keys) {
+          const key = admitKey(dumped, destination, unsupported);
+          if (key === undefined) await writer.remove(destination.bucket, dumped.key);
+          else await writer.write(destination.bucket, expiring.observe(key));
+          this.#repairs.markCopied(database, dumped.key, position.offset);
+        }
+      }
+    }
+    await writer.flush();
+    unsupported.enforce(job, NO_LONGER_FOLLOWED);
+  }
+}

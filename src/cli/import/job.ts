@@ -1,0 +1,42 @@
+/** What the steps of an import share. */
+import type { CliIo } from '../io.js';
+import type { Connections } from '../redis/connection.js';
+import type { SkipPolicy } from '../redis/report.js';
+import type { QuoinCluster } from '../redis/servers.js';
+import type { Destinations } from './destinations.js';
+
+export interface ImportJob extends SkipPolicy {
+  readonly io: CliIo;
+  readonly quoin: QuoinCluster;
+  readonly destinations: Destinations;
+  readonly connections: Connections;
+  /** With `--json` no progress is shown. */
+  readonly isQuiet: boolean;
+  /** Whether the buckets are emptied first. */
+  readonly replaces: boolean;
+  /** Whether to copy by SCAN and DUMP without trying PSYNC. */
+  readonly scans: boolean;
+}
+
+/** What a copy has written. */
+export class CopyResult {
+  /** The number of keys by database. */
+  readonly keys = new Map<number, number>();
+  expired = 0;
+  skipped = 0;
+
+  get totalKeys(): number {
+    return [...this.keys.values()].reduce((sum, count) => sum + count, 0);
+  }
+
+  count(database: number): void {
+    this.keys.set(database, (this.keys.get(database) ?? 0) + 1);
+  }
+}
+
+/** A source that has been inspected, so that what it cannot give is known before anything is written. */
+export interface PreparedCopy {
+  /** The databases that have keys to import. */
+  readonly databases: ReadonlySet<number>;
+  write(): Promise<CopyResult>;
+}

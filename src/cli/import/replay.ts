@@ -1,0 +1,109 @@
+/**
+ * Replays replicated commands of one database in a bucket.
+ *
+ * Invariant: a command is sent at most once. When it fails, its outcome is unknown, or it may have met an expired key, its keys are
+ * marked as stale, and their values are copied from the source. So a failover neither loses nor repeats an increment.
+ */
+import { LIMITS } from '../../base/limits.js';
+import type { Words } from '../../client/redis-transport.js';
+import { RespError, type RespValue } from '../../client/resp-reader.js';
+import { isWord } from '../../store/arguments.js';
+import { keyCount, keyIndex, shapeOf } from '../../store/command-keys.js';
+import { commandByName } from '../../store/registry.js';
+import { asArray, type Connection, isTransient } from '../redis/connection.js';
+import type { Destination } from './destinations.js';
+import { type ExpiringKeys, mayHaveExpired } from './expiring-keys.js';
+import type { RepairList } from './repair-list.js';
+import type { ReplicatedCommand } from './replication-stream.js';
+
+/** The keys of these commands are always copied: the result depends on other keys, on the server's encodings, or on its dump format. */
+const COPIED = /^(restore|sort|georadius(bymember)?|geosearchstore|pf(add|merge|count))$/;
+
+/** Returns undefined if Quoin does not have the command. */
+export function listKeys({ name, words }: ReplicatedCommand): Buffer[] | undefined {
+  // Redis replicates scripts as their effects from 5.0 on, and as their source before.
+  if (name === 'eval' || name === 'evalsha') return words.slice(3, 3 + Number(String(words[2])));
+  const definition = commandByName(name);
+  if (definition === undefined) return undefined;
+  const args = words.slice(1);
+  const shape = shapeOf(definition, args);
+  return Array.from({ length: keyCount(shape, args.length) }, (_, n) => args[keyIndex(shape, n)]!);
+}
+
+/** A master makes an approximate trim exact and leaves its LIMIT in place, which only replicas accept. */
+function withoutTrimLimit({ name, words }: ReplicatedCommand): readonly Buffer[] {
+  if (name !== 'xadd' && name !== 'xtrim') return words;
+  const at = words[2] !== undefined && isWord(words[2], 'NOMKSTREAM') ? 4 : 3;
+  const limit = words[at + 2];
+  const isTrim = /^(maxlen|minid)$/i.test(String(words[at - 1])) && String(words[at]) === '=';
+  return isTrim && limit !== undefined && isWord(limit, 'LIMIT') ? words.toSpliced(at + 2, 2) : words;
+}
+
+interface SentCommand {
+  readonly keys: readonly Buffer[];
+  readonly probes: number;
+}
+
+/** One pipeline. Where the bucket allows it, it is one transaction, so readers never see a part of a source's transaction. */
+export class ReplayBatch {
+  readonly #database: number;
+  readonly #destination: Destination;
+  readonly #repairs: RepairList;
+  readonly #expiring: ExpiringKeys;
+  readonly #pipeline: Words[] = [];
+  readonly #sent: SentCommand[] = [];
+
+  constructor(database: number, destination: Destination, repairs: RepairList, expiring: ExpiringKeys) {
+    this.#database = database;
+    this.#destination = destination;
+    this.#repairs = repairs;
+    this.#expiring = expiring;
+  }
+
+  get length(): number {
+    return this.#pipeline.length;
+  }
+
+  add(command: ReplicatedCommand, keys: readonly Buffer[]): void {
+    const database = this.#database;
+    const repairs = this.#repairs;
+    const ahead = keys.filter((key) => repairs.isAhead(database, key, command.offset)).length;
+    if (ahead > 0 && ahead === keys.length) return;
+    // All keys are copied together. Otherwise two keys that commands keep joining could be copied in turns for ever.
+    if (ahead > 0 || COPIED.test(command.name) || keys.some((key) => repairs.isStale(database, key))) {
+      repairs.markStale(database, keys);
+      return;
+    }
+    const probes = this.#expiring.prepare(command, keys);
+    for (const probe of probes) this.#pipeline.push(probe);
+    this.#pipeline.push(withoutTrimLimit(command));
+    this.#sent.push({ keys, probes: probes.length });
+  }
+
+  async send(connection: Connection): Promise<void> {
+    if (this.length === 0) return;
+    const startMs = performance.now();
+    const replies = await this.#exchange(connection).catch((error: unknown) => {
+      if (!isTransient(error)) throw error;
+      return [];
+    });
+    const elapsedMs = performance.now() - startMs;
+    let at = 0;
+    for (const { keys, probes } of this.#sent) {
+      const hasMetExpiry = replies.slice(at, at + probes).some((ttl) => mayHaveExpired(ttl, elapsedMs));
+      const reply = replies[at + probes];
+      at += probes + 1;
+      const hasReadStaleKey = keys.some((key) => this.#repairs.isStale(this.#database, key));
+      if (hasMetExpiry || hasReadStaleKey || reply === undefined || reply instanceof RespError)
+        this.#repairs.markStale(this.#database, keys);
+    }
+  }
+
+  /** Returns a reply for each command of the pipeline, or none. */
+  async #exchange(connection: Connection): Promise<readonly RespValue[]> {
+    const { bucket, hasTransactions } = this.#destination;
+    if (!hasTransactions || this.length > LIMITS.maxTransactionCommands)
+      return await connection.send(bucket, this.#pipeline);
+    return asArray((await connection.send(bucket, [['MULTI'], ...this.#pipeline, ['EXEC']])).at(-1));
+  }
+}

@@ -1,0 +1,133 @@
+/** Imports from a server that does not replicate, with SCAN and DUMP. Each key is copied as it is when it is read. */
+import { Amounts } from '../backup/amounts.js';
+import type { RdbKey } from '../rdb/values.js';
+import { asArray } from '../redis/connection.js';
+import { type DumpedKey, decodeKey, KeyReader } from '../redis/key-reader.js';
+import { KeyWriter } from '../redis/key-writer.js';
+import { UnsupportedKeys } from '../redis/report.js';
+import type { RedisServer } from '../redis/servers.js';
+import { checkKey, checkKeyType, type Destination, describeMissingBucket } from './destinations.js';
+import { CopyResult, type ImportJob, type PreparedCopy } from './job.js';
+
+const KNOWN_TYPE = /^(string|hash|list|set|zset|stream|none)$/;
+
+/** Returns undefined if the key does not exist, or if the bucket cannot hold it, which is noted in `unsupported`. */
+export function admitKey(
+  dumped: DumpedKey,
+  destination: Destination,
+  unsupported: UnsupportedKeys,
+): RdbKey | undefined {
+  const key = decodeKey(dumped);
+  const reason = key && checkKey(key, destination);
+  if (reason !== undefined) {
+    unsupported.add(reason, dumped.key);
+    return undefined;
+  }
+  // The check has taken the chunks.
+  return key?.value.type === 'chunked' ? decodeKey(dumped) : key;
+}
+
+/** Returns the selected databases in which a master has keys. */
+export async function listSourceDatabases(
+  { destinations, warn }: ImportJob,
+  reader: KeyReader,
+): Promise<number[]> {
+  const { only } = destinations;
+  if (only === undefined) return await reader.listDatabases();
+  // A user that is given one database may lack the right to INFO.
+  for (const database of await reader.listDatabases().catch(() => []))
+    if (database !== only) warn(`database ${database} has keys, but the URL selects database ${only}`);
+  return [only];
+}
+
+async function warnOfFunctions(job: ImportJob, { connection }: KeyReader): Promise<void> {
+  const [libraries] = await connection.retry('0', [['FUNCTION', 'LIST']]);
+  for (const library of asArray(libraries))
+    job.warn(
+      `leaving out the function library ${String(asArray(library)[1])}: Quoin has no functions or modules`,
+    );
+}
+
+/** Lists the types of all keys, and throws if there are some that cannot be imported and may not be left out. */
+export async function prepareScanCopy(job: ImportJob, source: RedisServer): Promise<PreparedCopy> {
+  const readers = source.connect(job.connections).map((connection) => new KeyReader(connection));
+  const quoin = job.connections.open(job.quoin);
+  const unsupported = new UnsupportedKeys();
+  const parts: ScanPart[] = [];
+  const amounts = new Amounts(job.io, job.isQuiet, 'reading');
+  try {
+    for (const reader of readers) {
+      await warnOfFunctions(job, reader);
+      for (const database of await listSourceDatabases(job, reader)) {
+        const destination = await job.destinations.find(database, quoin);
+        if (destination !== undefined) parts.push({ reader, database, destination });
+        for await (const keys of reader.scan(String(database))) {
+          const types = (await reader.callEach(String(database), 'TYPE', keys)).map(String);
+          for (const [index, key] of keys.entries()) {
+            const reason =
+              destination === undefined
+                ? describeMissingBucket(database)
+                : checkType(key, types[index]!, destination);
+            if (reason !== undefined) unsupported.add(reason, key);
+          }
+          amounts.keys += keys.length;
+          amounts.show(undefined);
+        }
+      }
+    }
+  } finally {
+    amounts.end();
+  }
+  unsupported.enforce(job, 'nothing was written');
+  return {
+    databases: new Set(parts.map(({ database }) => database)),
+    write: async () => {
+      const result = await copyParts(job, parts, amounts.keys);
+      result.skipped = Math.max(result.skipped, unsupported.count);
+      return result;
+    },
+  };
+}
+
+function checkType(key: Buffer, type: string, destination: Destination): string | undefined {
+  if (!KNOWN_TYPE.test(type)) return `with the type ${type}`;
+  return checkKeyType(key, type === 'string' || type === 'none', destination);
+}
+
+/** One database of one master. */
+interface ScanPart {
+  readonly reader: KeyReader;
+  readonly database: number;
+  readonly destination: Destination;
+}
+
+async function copyParts(
+  job: ImportJob,
+  parts: readonly ScanPart[],
+  expectedKeys: number,
+): Promise<CopyResult> {
+  const result = new CopyResult();
+  const writer = new KeyWriter(job.connections.open(job.quoin));
+  const unsupported = new UnsupportedKeys();
+  const amounts = new Amounts(job.io, job.isQuiet, 'importing');
+  try {
+    for (const { reader, database, destination } of parts)
+      for await (const keys of reader.scan(String(database)))
+        for await (const dumped of reader.read(String(database), keys)) {
+          const key = admitKey(dumped, destination, unsupported);
+          if (key === undefined) continue;
+          await writer.write(destination.bucket, key);
+          result.count(database);
+          amounts.keys++;
+          amounts.sizeBytes += dumped.dump?.length ?? 0;
+          amounts.show(Math.min(1, amounts.keys / expectedKeys));
+        }
+    await writer.flush();
+  } finally {
+    amounts.end();
+  }
+  // The size of a value shows only in its dump.
+  unsupported.enforce(job, 'the other keys were imported');
+  result.skipped = unsupported.count;
+  return result;
+}

@@ -1,0 +1,221 @@
+/**
+ * Sends pipelines to Redis or Quoin, and reconnects to the next address when a server fails. It serves one caller at a time, because
+ * the selected database belongs to the connection.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { formatAddress } from '../../base/address.js';
+import { QuoinError } from '../../base/errors.js';
+import type { Seed } from '../../client/discovery.js';
+import type { Words } from '../../client/redis-transport.js';
+import { RespClient } from '../../client/resp-client.js';
+import { failureOf } from '../../client/resp-failure.js';
+import { RespError, type RespValue } from '../../client/resp-reader.js';
+
+export interface RetryPolicy {
+  /** The time for a connection attempt, and for each reply. */
+  readonly timeoutMs: number;
+  /** Returns whether to try again after failing for this long. */
+  mayRetry(failedForMs: number): boolean;
+  /** Ends the work between two pipelines. A pipeline in flight is awaited, so that none of its writes arrives later. */
+  readonly signal: AbortSignal;
+}
+
+export interface ServerAddresses {
+  readonly seeds: readonly Seed[];
+  readonly isQuoin: boolean;
+}
+
+const RETRY_PAUSE_MS = 250;
+/** A request is retried for this many times the timeout, which is a minute by default. */
+const RETRIED_TIMEOUTS = 4;
+const REDIS_REMEDIES = {
+  login: 'Give the password in the URL, as in redis://user:password@host:6379, or in REDISCLI_AUTH.',
+  address:
+    'Check that Redis runs at that address. For TLS write rediss://, and name the certificates with --redis-ca, --redis-cert and --redis-key.',
+  other: 'This is the reply of Redis: check its state and the rights of its user.',
+};
+
+/** Returns whether the same request may succeed later. */
+export function isTransient(error: unknown): error is QuoinError {
+  return error instanceof QuoinError && (error.retriable || error.code === 'OUTCOME_UNKNOWN');
+}
+
+/** Converts an error reply of Redis or Valkey. */
+export function toRedisError(address: string, { message }: RespError): QuoinError {
+  const text = `${address}: ${message}`;
+  if (/^(NOAUTH|WRONGPASS) /.test(message))
+    return new QuoinError('NOT_AUTHENTICATED', text, { remedy: REDIS_REMEDIES.login });
+  const isBusy =
+    /^(LOADING|BUSY|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|NOMASTERLINK|ERR max number of clients)\b/.test(message);
+  const code = isBusy ? 'OVERLOADED' : message.startsWith('NOPERM ') ? 'NOT_PERMITTED' : 'NOT_SUPPORTED';
+  return new QuoinError(code, text, { remedy: REDIS_REMEDIES.other });
+}
+
+export function unreachableRedis(message: string, cause?: unknown): QuoinError {
+  return new QuoinError('UNREACHABLE', message, { cause, remedy: REDIS_REMEDIES.address });
+}
+
+export function authCommand({ username, password }: Seed): Words | undefined {
+  if (password === '') return undefined;
+  return username === '' ? ['AUTH', password] : ['AUTH', username, password];
+}
+
+/** The reply to AUTH is not shown, because some servers repeat the arguments of a command that they reject. */
+export function toLoginError(address: string, reply: RespError): QuoinError {
+  const reason = /without any password|no password is set/.test(reply.message)
+    ? 'has no password, but one was given'
+    : 'rejects the user name or the password';
+  return new QuoinError('NOT_AUTHENTICATED', `${address} ${reason}`, { remedy: REDIS_REMEDIES.login });
+}
+
+function pipeline(client: RespClient, commands: readonly Words[]): Promise<RespValue[]> {
+  return new Promise((resolve, reject) => {
+    const replies: RespValue[] = [];
+    const collect = (error: QuoinError | undefined, reply: RespValue): void => {
+      if (error !== undefined) reject(error);
+      else if (replies.push(reply) === commands.length) resolve(replies);
+    };
+    for (const words of commands) client.send(words, collect);
+    if (commands.length === 0) resolve(replies);
+  });
+}
+
+export class Connection {
+  readonly #server: ServerAddresses;
+  readonly #policy: RetryPolicy;
+  #failures = 0;
+  #client: RespClient | undefined;
+  #database = '0';
+
+  constructor(server: ServerAddresses, policy: RetryPolicy) {
+    this.#server = server;
+    this.#policy = policy;
+  }
+
+  get #seed(): Seed {
+    const { seeds } = this.#server;
+    return seeds[this.#failures % seeds.length]!;
+  }
+
+  get address(): string {
+    return formatAddress(this.#seed.host, this.#seed.port);
+  }
+
+  toError(reply: RespError): QuoinError {
+    return this.#server.isQuoin ? failureOf(reply) : toRedisError(this.address, reply);
+  }
+
+  /** Sends a pipeline once. Error replies are returned; if the call rejects, the commands may have run. */
+  async send(database: string, commands: readonly Words[]): Promise<RespValue[]> {
+    this.#policy.signal.throwIfAborted();
+    try {
+      const client = this.#client?.usable === true ? this.#client : await this.#connect();
+      if (database !== this.#database) {
+        // The reply is awaited, because after a rejected SELECT the commands would run in another database.
+        const [reply] = await pipeline(client, [['SELECT', database]]);
+        if (reply instanceof RespError) throw this.toError(reply);
+        this.#database = database;
+      }
+      return await pipeline(client, commands);
+    } catch (error) {
+      const isBroken =
+        error instanceof QuoinError &&
+        ['UNREACHABLE', 'OUTCOME_UNKNOWN', 'PROTOCOL_ERROR'].includes(error.code);
+      if (isBroken || isTransient(error)) this.#failOver();
+      throw isBroken && !this.#server.isQuoin ? unreachableRedis(error.message, error) : error;
+    }
+  }
+
+  /** Sends a pipeline that may run twice, until none of its replies is a transient error. Other error replies are returned. */
+  async retry(database: string, commands: readonly Words[]): Promise<RespValue[]> {
+    let failingSinceMs: number | undefined;
+    for (;;) {
+      try {
+        const replies = await this.send(database, commands);
+        const busy = replies.find((reply) => reply instanceof RespError && isTransient(this.toError(reply)));
+        if (!(busy instanceof RespError)) return replies;
+        const error = this.toError(busy);
+        this.#failOver();
+        throw error;
+      } catch (error) {
+        failingSinceMs ??= performance.now();
+        if (!isTransient(error) || !this.#policy.mayRetry(performance.now() - failingSinceMs)) throw error;
+        await delay(RETRY_PAUSE_MS);
+      }
+    }
+  }
+
+  /** Runs one command that may run twice, and rejects if its reply is an error. */
+  async call(database: string, ...words: Words): Promise<RespValue> {
+    const [reply = null] = await this.retry(database, [words]);
+    if (reply instanceof RespError) throw this.toError(reply);
+    return reply;
+  }
+
+  close(): void {
+    this.#client?.close();
+  }
+
+  #failOver(): void {
+    this.close();
+    this.#failures++;
+  }
+
+  async #connect(): Promise<RespClient> {
+    const seed = this.#seed;
+    const client = await RespClient.connect({ ...seed, timeoutMs: this.#policy.timeoutMs });
+    this.#client = client;
+    this.#database = '0';
+    const auth = authCommand(seed);
+    const [reply] = await pipeline(client, auth === undefined ? [] : [auth]);
+    if (reply instanceof RespError) {
+      client.close();
+      const error = this.toError(reply);
+      throw isTransient(error) ? error : toLoginError(this.address, reply);
+    }
+    if (this.#server.isQuoin) await pipeline(client, [['CLIENT', 'ERRORS', 'CODES']]);
+    return client;
+  }
+}
+
+/** Opens connections with one policy, and closes them together. */
+export class Connections {
+  readonly policy: RetryPolicy;
+  readonly #opened: Connection[] = [];
+
+  constructor(policy: RetryPolicy) {
+    this.policy = policy;
+  }
+
+  open(server: ServerAddresses): Connection {
+    const connection = new Connection(server, this.policy);
+    this.#opened.push(connection);
+    return connection;
+  }
+
+  close(): void {
+    for (const connection of this.#opened.splice(0)) connection.close();
+  }
+}
+
+export function asArray(reply: RespValue | undefined): readonly RespValue[] {
+  return Array.isArray(reply) ? reply : [];
+}
+
+/** Returns a field of the reply to INFO. */
+export function findInfoField(info: RespValue | undefined, name: string): string | undefined {
+  return new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(String(info))?.[1];
+}
+
+/** Runs `use` with connections that outlast a failover, and closes them afterwards. */
+export async function withConnections<Result>(
+  timeoutMs: number,
+  use: (connections: Connections) => Promise<Result>,
+): Promise<Result> {
+  const connections = new Connections({
+    timeoutMs,
+    mayRetry: (failedForMs) => failedForMs < RETRIED_TIMEOUTS * timeoutMs,
+    signal: new AbortController().signal,
+  });
+  return await use(connections).finally(() => connections.close());
+}

@@ -1,0 +1,172 @@
+/** Reads the keys of a running Redis or Quoin with SCAN and DUMP. */
+import { DecodeError } from '../../base/bytes.js';
+import { QuoinError } from '../../base/errors.js';
+import { slotOf } from '../../base/slots.js';
+import type { Words } from '../../client/redis-transport.js';
+import { RespError, type RespValue } from '../../client/resp-reader.js';
+import { type RdbKey, readDumpValue } from '../rdb/values.js';
+import { asArray, type Connection, findInfoField } from './connection.js';
+import { FullSyncNeeded } from './replication-link.js';
+
+const SCAN_COUNT = '1000';
+const MAX_BATCH_KEYS = 256;
+/** The number of keys in a pipeline follows the size of the values, so that its replies have about this size. */
+const BATCH_BYTES = 8 * 1024 * 1024;
+const MAX_SHOWN_KEY_BYTES = 80;
+
+export interface DumpedKey {
+  readonly key: Buffer;
+  /** Undefined if the key does not exist. */
+  readonly dump: Buffer | undefined;
+  /** Milliseconds since 1970, or 0 if the key does not expire. */
+  readonly expiresAtMs: number;
+}
+
+export interface ReplicationPosition {
+  /** Redis has replication ids from 4.0 on. */
+  readonly id: string | undefined;
+  readonly offset: number;
+}
+
+export function parsePosition(info: RespValue | undefined): ReplicationPosition {
+  return {
+    id: findInfoField(info, 'master_replid'),
+    offset: Number(findInfoField(info, 'master_repl_offset')),
+  };
+}
+
+/** Quotes a key for a message. Bytes that are not printable ASCII are escaped as redis-cli does. */
+export function quoteKey(key: Buffer): string {
+  const text = key
+    .toString('latin1', 0, MAX_SHOWN_KEY_BYTES)
+    .replace(/[^ !#-[\]-~]/g, (letter) => `\\x${letter.charCodeAt(0).toString(16).padStart(2, '0')}`);
+  return `"${text}"${key.length > MAX_SHOWN_KEY_BYTES ? '...' : ''}`;
+}
+
+/** Returns undefined for a key that does not exist. */
+export function decodeKey({ key, dump, expiresAtMs }: DumpedKey): RdbKey | undefined {
+  try {
+    return dump && { key, expiresAtMs, value: readDumpValue(dump) };
+  } catch (cause) {
+    if (!(cause instanceof DecodeError)) throw cause;
+    return { key, expiresAtMs, value: { type: 'unsupported', reason: 'a dump that cannot be read' } };
+  }
+}
+
+export class KeyReader {
+  readonly connection: Connection;
+  #batchKeys = 8;
+  /** Redis has PEXPIRETIME from 7.0 on. */
+  #expiryCommand: 'PEXPIRETIME' | 'PTTL' | undefined;
+
+  constructor(connection: Connection) {
+    this.connection = connection;
+  }
+
+  /** Returns the numbers of the databases that hold keys. */
+  async listDatabases(): Promise<number[]> {
+    const info = await this.connection.call('0', 'INFO', 'keyspace');
+    return [...String(info).matchAll(/^db(\d+):/gm)].map(([, number]) => Number(number));
+  }
+
+  /** Yields every key that exists from the first page to the last. Redis may list a key twice; Quoin does not. */
+  async *scan(database: string): AsyncGenerator<Buffer[], void, undefined> {
+    let cursor = '0';
+    do {
+      const [next, keys] = asArray(await this.connection.call(database, 'SCAN', cursor, 'COUNT', SCAN_COUNT));
+      cursor = String(next);
+      yield asArray(keys).filter((key) => Buffer.isBuffer(key));
+    } while (cursor !== '0');
+  }
+
+  /** Runs a command for each key, and returns the replies. */
+  async callEach(database: string, command: string, keys: readonly Buffer[]): Promise<RespValue[]> {
+    const replies = await this.connection.retry(
+      database,
+      keys.map((key) => [command, key]),
+    );
+    return replies.map((reply, index) => this.#check(reply, keys[index]!));
+  }
+
+  /** Yields the keys in the given order, including those that do not exist. */
+  async *read(database: string, keys: readonly Buffer[]): AsyncGenerator<DumpedKey, void, undefined> {
+    for (let at = 0; at < keys.length; ) {
+      const batch = keys.slice(at, at + this.#batchKeys);
+      at += batch.length;
+      const replies = await this.connection.retry(database, await this.#buildReads(database, batch));
+      this.#resizeBatch(replies);
+      yield* this.#parseReads(batch, replies);
+    }
+  }
+
+  /**
+   * Reads keys in transactions, and yields them with the position of the replication stream that their values reflect.
+   * In a Redis Cluster a transaction has the keys of one slot.
+   */
+  async *readAtPosition(
+    database: string,
+    keys: readonly Buffer[],
+    isCluster: boolean,
+  ): AsyncGenerator<{ readonly keys: DumpedKey[]; readonly position: ReplicationPosition }, void, undefined> {
+    const findSlot = (key: Buffer): number => (isCluster ? slotOf(key) : 0);
+    const sorted = keys.toSorted((left, right) => findSlot(left) - findSlot(right));
+    for (let at = 0; at < sorted.length; ) {
+      const groups = new Map<number, Buffer[]>();
+      for (const key of sorted.slice(at, at + this.#batchKeys)) {
+        if (groups.get(findSlot(key))?.push(key) === undefined) groups.set(findSlot(key), [key]);
+        at++;
+      }
+      const commands: Words[] = [];
+      for (const group of groups.values())
+        commands.push(['MULTI'], ['INFO', 'replication'], ...(await this.#buildReads(database, group)), [
+          'EXEC',
+        ]);
+      const replies = await this.connection.retry(database, commands);
+      this.#resizeBatch(replies.flat());
+      for (const group of groups.values()) {
+        const own = replies.splice(0, 2 * group.length + 3).map((reply) => this.#check(reply, group[0]!));
+        const [info, ...results] = asArray(own.at(-1));
+        yield { keys: this.#parseReads(group, results), position: parsePosition(info) };
+      }
+    }
+  }
+
+  async #buildReads(database: string, keys: readonly Buffer[]): Promise<Words[]> {
+    if (this.#expiryCommand === undefined) {
+      const [reply] = await this.connection.retry(database, [['PEXPIRETIME', keys[0]!]]);
+      this.#expiryCommand = reply instanceof RespError ? 'PTTL' : 'PEXPIRETIME';
+    }
+    const expiryCommand = this.#expiryCommand;
+    return keys.flatMap((key) => [
+      ['DUMP', key],
+      [expiryCommand, key],
+    ]);
+  }
+
+  #parseReads(keys: readonly Buffer[], replies: readonly RespValue[]): DumpedKey[] {
+    const baseMs = this.#expiryCommand === 'PTTL' ? Date.now() : 0;
+    return keys.map((key, index) => {
+      const dump = this.#check(replies[2 * index], key);
+      const expiry = Number(this.#check(replies[2 * index + 1], key));
+      const exists = Buffer.isBuffer(dump) && expiry !== -2;
+      return { key, dump: exists ? dump : undefined, expiresAtMs: expiry < 0 ? 0 : baseMs + expiry };
+    });
+  }
+
+  #resizeBatch(replies: readonly RespValue[]): void {
+    const sizeBytes = replies.reduce<number>(
+      (sum, reply) => sum + (Buffer.isBuffer(reply) ? reply.length : 0),
+      1,
+    );
+    const factor = Math.min(2, BATCH_BYTES / sizeBytes);
+    this.#batchKeys = Math.min(Math.ceil(this.#batchKeys * factor), MAX_BATCH_KEYS);
+  }
+
+  #check(reply: RespValue | undefined, key: Buffer): RespValue {
+    if (!(reply instanceof RespError)) return reply ?? null;
+    if (/^(MOVED|ASK) /.test(reply.message))
+      throw new FullSyncNeeded(`the slot of ${quoteKey(key)} has moved to another master`);
+    const { code, message, remedy } = this.connection.toError(reply);
+    throw new QuoinError(code, `cannot read ${quoteKey(key)}: ${message}`, { cause: reply, remedy });
+  }
+}

@@ -1,0 +1,173 @@
+/**
+ * Writes keys to Quoin or Redis in pipelines, and replaces keys of the same name.
+ *
+ * Invariant: a pipeline has the same result when it is sent again after any of its commands have run, so it is retried after a failover.
+ */
+import { QuoinError } from '../../base/errors.js';
+import type { Words } from '../../client/redis-transport.js';
+import { RespError } from '../../client/resp-reader.js';
+import { scoreText } from '../../store/collections/scores.js';
+import { idText } from '../../store/collections/stream-id.js';
+import { encodeDump } from '../../store/dump/dump.js';
+import type { DumpedStream } from '../../store/dump/stream-dump.js';
+import { type DumpedValue, listNames } from '../../store/dump/value-codec.js';
+import { listChunks, type RdbKey } from '../rdb/values.js';
+import { asArray, type Connection } from './connection.js';
+import { quoteKey } from './key-reader.js';
+
+const PIPELINE_COMMANDS = 2000;
+/** Counts 32 bytes for each word besides its length, which also bounds the elements in a pipeline. */
+const PIPELINE_BYTES = 1024 * 1024;
+const WORD_OVERHEAD_BYTES = 32;
+/** The elements of one command. A node serves nothing else during a command. */
+const COMMAND_ELEMENTS = 1000;
+/** Redis allows later times than Quoin can store. Those become this one, which is after the year 250,000. */
+export const MAX_EXPIRY_MS = 8e15;
+const MAX_FIELD_EXPIRY_MS = 2 ** 48 - 1;
+/** The reply to an XADD that is repeated. */
+const ENTRY_EXISTS = /equal or smaller than the target stream top item/;
+
+function* slice<Item>(items: readonly Item[]): Generator<readonly Item[], void, undefined> {
+  for (let at = 0; at < items.length; at += COMMAND_ELEMENTS) yield items.slice(at, at + COMMAND_ELEMENTS);
+}
+
+/** Hashes whose fields expire are written with commands, because Redis and Valkey do not read each other's dumps of them. */
+function fitsOneRestore(value: DumpedValue): boolean {
+  if (value.type === 'stream') return true;
+  if (value.type === 'hash' && value.fields.some(({ expiresAtMs }) => expiresAtMs !== 0)) return false;
+  return (value.type === 'list' ? value.elements : listNames(value)).length <= COMMAND_ELEMENTS;
+}
+
+export class KeyWriter {
+  readonly #connection: Connection;
+  #database = '0';
+  #commands: Words[] = [];
+  #sizeBytes = 0;
+
+  constructor(connection: Connection) {
+    this.#connection = connection;
+  }
+
+  /** The key is written at the latest when `flush` has resolved. */
+  async write(database: string, { key, value, expiresAtMs }: RdbKey): Promise<void> {
+    if (database !== this.#database) await this.#select(database);
+    const expiry = String(Math.min(expiresAtMs, MAX_EXPIRY_MS));
+    if (value.type === 'string')
+      this.#add(expiresAtMs === 0 ? ['SET', key, value.value] : ['SET', key, value.value, 'PXAT', expiry]);
+    else if (value.type !== 'chunked' && value.type !== 'unsupported' && fitsOneRestore(value))
+      this.#add(['RESTORE', key, expiry, encodeDump(value), 'REPLACE', 'ABSTTL']);
+    else {
+      await this.#writeChunks(key, listChunks(value));
+      if (expiresAtMs !== 0) this.#add(['PEXPIREAT', key, expiry]);
+    }
+    if (this.#isFull) await this.flush();
+  }
+
+  async remove(database: string, key: Buffer): Promise<void> {
+    await this.#select(database);
+    this.#add(['DEL', key]);
+    if (this.#isFull) await this.flush();
+  }
+
+  async flush(): Promise<void> {
+    const commands = this.#commands;
+    if (commands.length === 0) return;
+    this.#commands = [];
+    this.#sizeBytes = 0;
+    const replies = await this.#connection.retry(this.#database, commands);
+    for (const [index, reply] of replies.entries()) {
+      const failure = Array.isArray(reply) ? asArray(reply).find(isFailure) : reply;
+      if (!isFailure(failure)) continue;
+      const { code, message, remedy } = this.#connection.toError(failure);
+      // EXEC has no key, and follows a command that has.
+      const key = commands[index]![1] ?? commands[index - 1]?.[1] ?? '';
+      throw new QuoinError(code, `cannot write ${quoteKey(Buffer.from(key))}: ${message}`, { remedy });
+    }
+  }
+
+  get #isFull(): boolean {
+    return this.#commands.length >= PIPELINE_COMMANDS || this.#sizeBytes >= PIPELINE_BYTES;
+  }
+
+  async #select(database: string): Promise<void> {
+    if (database !== this.#database) await this.flush();
+    this.#database = database;
+  }
+
+  #add(words: Words): void {
+    this.#commands.push(words);
+    for (const { length } of words) this.#sizeBytes += length + WORD_OVERHEAD_BYTES;
+  }
+
+  async #writeChunks(key: Buffer, chunks: Iterable<DumpedValue>): Promise<void> {
+    this.#add(['DEL', key]);
+    let listLength = 0;
+    let metadata: DumpedStream | undefined;
+    for (const chunk of chunks) {
+      if (chunk.type === 'list')
+        for (const elements of slice(chunk.elements)) {
+          // LTRIM removes what an earlier attempt of this pipeline has pushed.
+          if (listLength > 0) this.#add(['LTRIM', key, '0', String(listLength - 1)]);
+          this.#add(['RPUSH', key, ...elements]);
+          listLength += elements.length;
+          if (this.#isFull) await this.flush();
+        }
+      else if (chunk.type !== 'stream') this.#addMembers(key, chunk);
+      else if (metadata === undefined) {
+        metadata = chunk.stream;
+        // XADD accepts only ids above the last one, so the true ids are set at the end.
+        const stream = { ...metadata, lastId: 0n, maxDeletedId: 0n };
+        this.#add(['RESTORE', key, '0', encodeDump({ type: 'stream', stream }), 'REPLACE']);
+        await this.flush();
+      } else await this.#writeEntries(key, chunk.stream);
+      if (this.#isFull) await this.flush();
+    }
+    if (metadata === undefined) return;
+    const { lastId, entriesAdded, maxDeletedId } = metadata;
+    this.#add([
+      'XSETID',
+      key,
+      idText(lastId),
+      'ENTRIESADDED',
+      String(entriesAdded),
+      'MAXDELETEDID',
+      idText(maxDeletedId),
+    ]);
+  }
+
+  #addMembers(key: Buffer, chunk: DumpedValue): void {
+    if (chunk.type === 'set')
+      for (const members of slice(chunk.members)) this.#add(['SADD', key, ...members]);
+    else if (chunk.type === 'zset')
+      for (const scored of slice(chunk.scored))
+        this.#add(['ZADD', key, ...scored.flatMap(({ member, score }) => [scoreText(score), member])]);
+    else if (chunk.type === 'hash')
+      for (const fields of slice(chunk.fields)) {
+        this.#add(['HSET', key, ...fields.flatMap(({ field, value }) => [field, value])]);
+        for (const { field, expiresAtMs } of fields)
+          if (expiresAtMs !== 0)
+            this.#add([
+              'HPEXPIREAT',
+              key,
+              String(Math.min(expiresAtMs, MAX_FIELD_EXPIRY_MS)),
+              'FIELDS',
+              '1',
+              field,
+            ]);
+      }
+  }
+
+  /** Each pipeline has one transaction: an entry that failed could not be added once a later one had succeeded. */
+  async #writeEntries(key: Buffer, stream: DumpedStream): Promise<void> {
+    for (const entries of slice(stream.entries)) {
+      this.#add(['MULTI']);
+      for (const { id, fields } of entries) this.#add(['XADD', key, idText(id), ...fields]);
+      this.#add(['EXEC']);
+      await this.flush();
+    }
+  }
+}
+
+function isFailure(reply: unknown): reply is RespError {
+  return reply instanceof RespError && !ENTRY_EXISTS.test(reply.message);
+}

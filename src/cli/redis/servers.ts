@@ -1,0 +1,202 @@
+/** Finds the servers on both sides of an import or export: the masters of Redis, and the nodes and buckets of Quoin. */
+import type { Command } from 'commander';
+import { formatAddress } from '../../base/address.js';
+import { QuoinError } from '../../base/errors.js';
+import { SLOT_COUNT, slotOf } from '../../base/slots.js';
+import type { Seed } from '../../client/discovery.js';
+import { loginIn } from '../../client/login.js';
+import { RespError, type RespValue } from '../../client/resp-reader.js';
+import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../client/typed-url.js';
+import { findSeeds, type NodeOptions, tlsFilesOf } from '../connection.js';
+import type { CliIo } from '../io.js';
+import {
+  asArray,
+  type Connection,
+  type Connections,
+  findInfoField,
+  type ServerAddresses,
+} from './connection.js';
+
+const DEFAULT_REDIS_PORT = 6379;
+
+export interface RedisOptions {
+  readonly redisCa?: string;
+  readonly redisCert?: string;
+  readonly redisKey?: string;
+}
+
+export function withRedis(command: Command): Command {
+  return command
+    .option('--redis-ca <file>', 'certificate of the authority of Redis, for rediss://')
+    .option('--redis-cert <file>', 'client certificate, if Redis asks for one')
+    .option('--redis-key <file>', 'its private key (default: in the file of --redis-cert)');
+}
+
+export interface RedisUrl {
+  readonly seed: Seed;
+  /** The database that the path names. */
+  readonly database: number | undefined;
+}
+
+/** Returns undefined if the text is not a URL, and so names a file. No message repeats the password. */
+export function parseRedisUrl(text: string, options: RedisOptions, io: CliIo): RedisUrl | undefined {
+  if (!/^[a-z][a-z0-9+.-]*:\/\//i.test(text)) return undefined;
+  if (isLoginCut(text)) throw new QuoinError('USAGE', ENCODED_LOGIN);
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (
+    url === undefined ||
+    !/^(redis|valkey)s?:$/.test(url.protocol) ||
+    !/^(\/\d{0,9})?$/.test(url.pathname) ||
+    url.search !== ''
+  ) {
+    const shown = withoutLogin(text).replace(/\?.*/s, '?...');
+    throw new QuoinError(
+      'USAGE',
+      `'${shown}' must have the form redis://user:password@host:port/database, or begin with rediss://`,
+    );
+  }
+  const typed = loginIn(url);
+  const password = typed.password || (io.environment.REDISCLI_AUTH ?? '');
+  // As in redis-cli, a single word before the @ is the password.
+  const login = password === '' ? { username: '', password: typed.username } : { ...typed, password };
+  const { redisCa: ca = '', redisCert: cert = '', redisKey: key = cert } = options;
+  const files = tlsFilesOf({ ca, cert, key }, io, '--redis-');
+  const isSecure = /^(redis|valkey)s:$/.test(url.protocol);
+  if (files !== undefined && !isSecure)
+    throw new QuoinError(
+      'USAGE',
+      '--redis-ca, --redis-cert and --redis-key need a URL that begins with rediss://',
+    );
+  const host = url.hostname.replace(/^\[(.*)\]$/, '$1') || '127.0.0.1';
+  return {
+    seed: {
+      host,
+      port: Number(url.port || DEFAULT_REDIS_PORT),
+      ...login,
+      tls: isSecure ? (files ?? {}) : undefined,
+    },
+    database: url.pathname.length > 1 ? Number(url.pathname.slice(1)) : undefined,
+  };
+}
+
+/** Reads the reply to CLUSTER SLOTS, in the order of the slots. */
+function listRanges(
+  slots: RespValue | undefined,
+  seed: Seed,
+): { master: Seed; first: number; last: number }[] {
+  const ranges = asArray(slots).map((range) => {
+    const [first, last, node] = asArray(range);
+    const [host, port] = asArray(node);
+    // A node that does not know its own address reports none.
+    const known = Buffer.isBuffer(host) && !['', '?'].includes(String(host)) ? String(host) : seed.host;
+    return { master: { ...seed, host: known, port: Number(port) }, first: Number(first), last: Number(last) };
+  });
+  return ranges.sort((left, right) => left.first - right.first);
+}
+
+/** One server, or the masters of a Redis Cluster. */
+export class RedisServer {
+  readonly masters: readonly Seed[];
+  readonly isCluster: boolean;
+  /** The index of the master of each slot. */
+  readonly #owners = new Uint16Array(SLOT_COUNT);
+  readonly #seed: Seed;
+  readonly #layout: string;
+
+  private constructor(seed: Seed, slots: RespValue | undefined) {
+    const ranges = listRanges(slots, seed);
+    const masters: Seed[] = [];
+    for (const { master, first, last } of ranges) {
+      const index = masters.findIndex(({ host, port }) => host === master.host && port === master.port);
+      this.#owners.fill(index < 0 ? masters.push(master) - 1 : index, first, last + 1);
+    }
+    this.isCluster = masters.length > 0;
+    this.masters = this.isCluster ? masters : [seed];
+    this.#seed = seed;
+    this.#layout = RedisServer.#describeLayout(slots, seed);
+  }
+
+  static #describeLayout(slots: RespValue | undefined, seed: Seed): string {
+    return listRanges(slots, seed)
+      .map(({ master, first, last }) => `${master.host}:${master.port} ${first}-${last}`)
+      .join();
+  }
+
+  /** Tries each address once, so that a wrong one is reported at once. `others` are further nodes of the same cluster. */
+  static async find(
+    seed: Seed,
+    quoin: QuoinCluster,
+    connections: Connections,
+    others: readonly Seed[] = [],
+  ): Promise<RedisServer> {
+    const connection = connections.open({ seeds: [seed, ...others], isQuoin: false });
+    const request = (): Promise<RespValue[]> =>
+      connection.send('0', [['PING'], ['INFO'], ['CLUSTER', 'SLOTS']]);
+    let attempt = request();
+    for (const _ of others) attempt = attempt.catch(request);
+    const [pong, info, slots] = await attempt.finally(() => connection.close());
+    if (pong instanceof RespError && !pong.message.startsWith('NOPERM')) throw connection.toError(pong);
+    const clusterId = findInfoField(info, 'quoin_cluster_id');
+    const isSame = quoin.seeds.some(({ host, port }) => host === seed.host && port === seed.port);
+    if (isSame || (clusterId !== undefined && clusterId === quoin.clusterId))
+      throw new QuoinError(
+        'USAGE',
+        `${connection.address} is on both sides: the argument names Redis, and --url names Quoin`,
+      );
+    const mode = findInfoField(info, '(?:redis|server)_mode');
+    if (mode === 'sentinel')
+      throw new QuoinError('USAGE', `${connection.address} is a Sentinel: name the master that it reports`);
+    // Every node of another Quoin cluster answers for all keys.
+    if (clusterId !== undefined) return new RedisServer(seed, undefined);
+    if (mode === 'cluster' && slots instanceof RespError) throw connection.toError(slots);
+    return new RedisServer(seed, slots);
+  }
+
+  get address(): string {
+    return formatAddress(this.#seed.host, this.#seed.port);
+  }
+
+  /** Opens a connection to each master, in the order of `masters`. */
+  connect(connections: Connections): Connection[] {
+    return this.masters.map((seed) => connections.open({ seeds: [seed], isQuoin: false }));
+  }
+
+  /** Returns the index of the master that has a key. */
+  findMaster(key: Buffer): number {
+    return this.isCluster ? this.#owners[slotOf(key)]! : 0;
+  }
+
+  /** Compares a reply to CLUSTER SLOTS with the slots that the masters had when they were found. */
+  hasLayout(slots: RespValue | undefined): boolean {
+    return RedisServer.#describeLayout(slots, this.#seed) === this.#layout;
+  }
+}
+
+export interface QuoinCluster extends ServerAddresses {
+  readonly clusterId: string | undefined;
+  /** The names of the buckets by the number that SELECT takes. Empty if the user may not run INFO. */
+  readonly buckets: ReadonlyMap<number, string>;
+  /** The bucket that the path of `--url` names. */
+  readonly typedBucket: string | undefined;
+}
+
+export async function findQuoin(
+  options: NodeOptions,
+  io: CliIo,
+  connections: Connections,
+): Promise<QuoinCluster> {
+  const { seeds, clusterId, bucket: typedBucket } = await findSeeds(options, io);
+  const connection = connections.open({ seeds, isQuoin: true });
+  const [info, nodes] = await connection.retry('0', [
+    ['INFO', 'keyspace'],
+    ['CLUSTER', 'SLOTS'],
+  ]);
+  connection.close();
+  const others = asArray(nodes)
+    .flatMap((range) => asArray(range).slice(2))
+    .map((node) => ({ ...seeds[0], host: String(asArray(node)[0]), port: Number(asArray(node)[1]) }));
+  const byAddress = new Map([...seeds, ...others].map((seed) => [formatAddress(seed.host, seed.port), seed]));
+  const listed = [...String(info).matchAll(/^quoin_bucket(\d+):name=([^,]+)/gm)];
+  const buckets = new Map(listed.map(([, id, name = '']) => [Number(id), name]));
+  return { seeds: [...byAddress.values()], isQuoin: true, clusterId, buckets, typedBucket };
+}
