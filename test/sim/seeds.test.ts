@@ -180,6 +180,12 @@ const KEPT: readonly (readonly [what: string, seed: string, focus: Focus, size: 
     { nodes: 4, steps: 9000 },
   ],
   ['a clock that gives a version again after a crash', '910063', {}, USUAL],
+  [
+    'a member without a state whose log contradicts the only candidate',
+    '926120230',
+    { topology: 'static' },
+    { nodes: 6, steps: 30_000 },
+  ],
   ['a crash of all nodes soon after the cluster has formed', '80288', {}, { nodes: 3, steps: 3000 }],
   [
     'a wrong clock that two nodes go by while the third is away',

@@ -60,6 +60,12 @@ export class PrimaryState extends RaftState {
     return new VoterSet(configuration.voters, configuration.outgoing, this.#appointed);
   }
 
+  /** Members apply each entry as soon as they have it, so a log that diverges from this one belongs to a state that does too. */
+  override contradicts(lastIndex: number, lastTerm: number): boolean {
+    const term = this.log.term(lastIndex);
+    return lastIndex > this.log.lastIndex || (term >= 0 && term !== lastTerm);
+  }
+
   override get mayCampaign(): boolean {
     return this.options.isDecidedByHand === true ? this.#appointed === this.id : super.mayCampaign;
   }

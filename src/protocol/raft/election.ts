@@ -17,8 +17,8 @@
  * - a member of the reserve (`LogCoreOptions.isReserve`) campaigns when another candidate lacks entries that it has, and
  *   otherwise long after the others;
  * - where a leader may lack entries that another member has applied (`LogCoreOptions.mayForget`), a member without a state
- *   campaigns only when another candidate lacks entries that it has. Until then it supports no member of the reserve either.
- *   Such a leader would make a member that is ahead drop its state, which may be the last copy;
+ *   campaigns only when another candidate lacks entries that it has, and would keep its state under it. Until then it supports no
+ *   member of the reserve either. Such a leader would make a member that is ahead drop its state, which may be the last copy;
  * - a pre-candidate asks again after a heartbeat or two instead of a whole election time-out: others may have noticed the
  *   leader's death a little later.
  */
@@ -155,7 +155,8 @@ export class Election {
     if (!granted) {
       const isBehind = !state.isUpToDate(message.lastIndex, message.lastTerm);
       if (isBehind && !this.isSticky(message.force)) {
-        if (!state.isReserve(from)) this.#neededAtMs = state.nowMs;
+        const canCatchUp = !state.contradicts(message.lastIndex, message.lastTerm);
+        if (canCatchUp && !state.isReserve(from)) this.#neededAtMs = state.nowMs;
         state.isNeeded();
       }
       state.outbox.send(from, { kind: 'pre-vote-response', term: state.term, granted: false });

@@ -320,6 +320,11 @@ export class RaftState {
     return lastTerm > ownTerm || (lastTerm === ownTerm && lastIndex >= this.log.lastIndex);
   }
 
+  /** Returns whether a member whose log ends with this entry is known to lose its state when it follows this log. */
+  contradicts(_lastIndex: number, _lastTerm: number): boolean {
+    return false;
+  }
+
   /** Does the member lead only when no other member can? */
   isReserve(id: NodeId): boolean {
     return this.options.isReserve?.(id) ?? false;
