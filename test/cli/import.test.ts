@@ -314,6 +314,14 @@ describe('an import', () => {
     }
   });
 
+  test('takes the password of Redis from its own variable, and not from that of redis-cli', async () => {
+    expect((await quoin(['import', source], { ...environment, REDISCLI_AUTH: 'of-quoin' })).code).toBe(0);
+    await call(redis.client, 'CONFIG SET requirepass of-redis');
+    expect((await quoin(['import', source], { ...environment, QUOIN_REDIS_PASSWORD: 'of-redis' })).code).toBe(
+      0,
+    );
+  });
+
   test('refuses to read from the cluster that it writes to', async () => {
     expectError(await command('import', environment.QUOIN_URL!, '--replace'), 'USAGE', 'is on both sides');
   });

@@ -19,7 +19,7 @@ interface ExportOptions extends NodeOptions, RedisOptions {
 }
 
 const HELP = `
-Each bucket goes into the database with the same number. The password of Redis is in its URL or in REDISCLI_AUTH.
+Each bucket goes into the database with the same number. The password of Redis is in its URL or in QUOIN_REDIS_PASSWORD.
 Keys are read one after the other, so stop the writers first if the copy must be exact.
 
 Examples:

@@ -46,7 +46,7 @@ const DIFFERENCES: Readonly<Record<Difference, string>> = {
 
 const HELP = `
 Each database goes into the bucket with the same number; a URL that ends in /3 selects one database.
-The password of Redis is in its URL or in REDISCLI_AUTH. One node of a Redis Cluster is enough.
+The password of Redis is in its URL or in QUOIN_REDIS_PASSWORD. One node of a Redis Cluster is enough.
 Keys of the same name are replaced. When an import was interrupted, run it again.
 
 Examples:

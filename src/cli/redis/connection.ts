@@ -29,7 +29,7 @@ const RETRY_PAUSE_MS = 250;
 /** A request is retried for this many times the timeout, which is a minute by default. */
 const RETRIED_TIMEOUTS = 4;
 const REDIS_REMEDIES = {
-  login: 'Give the password in the URL, as in redis://user:password@host:6379, or in REDISCLI_AUTH.',
+  login: 'Give the password in the URL, as in redis://user:password@host:6379, or in QUOIN_REDIS_PASSWORD.',
   address:
     'Check that Redis runs at that address. For TLS write rediss://, and name the certificates with --redis-ca, --redis-cert and --redis-key.',
   other: 'This is the reply of Redis: check its state and the rights of its user.',

@@ -56,7 +56,8 @@ export function parseRedisUrl(text: string, options: RedisOptions, io: CliIo): R
     );
   }
   const typed = loginIn(url);
-  const password = typed.password || (io.environment.REDISCLI_AUTH ?? '');
+  // REDISCLI_AUTH is not used, because the client.env of a secure cluster puts the password of Quoin there.
+  const password = typed.password || (io.environment.QUOIN_REDIS_PASSWORD ?? '');
   // As in redis-cli, a single word before the @ is the password.
   const login = password === '' ? { username: '', password: typed.username } : { ...typed, password };
   const { redisCa: ca = '', redisCert: cert = '', redisKey: key = cert } = options;
