@@ -90,7 +90,7 @@ test('unions, stale counts and malformed sketches give the replies of Redis', as
   ];
   for (const call of calls) {
     const reply = await redis.client.call(...call);
-    const theirs = reply instanceof RespError ? `-${reply.text}` : plain(reply as Buffer);
+    const theirs = reply instanceof RespError ? `-${reply.text}` : plain(reply);
     expect(plain(store.run(...call)), String(call.slice(0, 3))).toEqual(theirs);
   }
 });

@@ -82,7 +82,7 @@ class Following {
       } catch (error) {
         const isOutage = isTransient(error) && this.#history !== undefined && !this.#stop.signal.aborted;
         if (!(error instanceof FullSyncNeeded) && !isOutage) throw error;
-        this.#listener.restarted((error as QuoinError).message);
+        this.#listener.restarted(error.message);
         await pause(ROUND_PAUSE_MS, this.#abort.signal);
       }
   }

@@ -61,7 +61,7 @@ export async function visitKeys(
   }
 }
 
-export function hasExpired({ expiresAtMs }: RdbKey): boolean {
+function hasExpired({ expiresAtMs }: RdbKey): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= Date.now();
 }
 

@@ -57,8 +57,7 @@ export const STREAM_EDITIONS: ReadonlyMap<number, number> = new Map([
 
 /** The RDB version of Redis 8.8. @level 2 */
 const LATEST_REDIS_VERSION = 14;
-// @level 2
-/** The RDB version of Valkey 9. Earlier releases of Valkey use version 11 of Redis. */
+/** The RDB version of Valkey 9. Earlier releases of Valkey use version 11 of Redis. @level 2 */
 export const VALKEY_VERSION = 80;
 /** The RDB version of dumps in the plain encodings. */
 const WRITTEN_VERSION = 7;
