@@ -1,6 +1,8 @@
 /** Imports RDB files in two passes. The first one reads and checks all of them, so nothing is written from a file that is damaged. */
+
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { Amounts } from '../backup/amounts.js';
+import { hasExpired } from '../backup/collections.js';
 import type { RdbInput } from '../rdb/cursor.js';
 import { RdbFileReader } from '../rdb/file-reader.js';
 import type { RdbKey } from '../rdb/values.js';
@@ -59,10 +61,6 @@ export async function visitKeys(
     amounts.end();
     connection.close();
   }
-}
-
-function hasExpired({ expiresAtMs }: RdbKey): boolean {
-  return expiresAtMs !== 0 && expiresAtMs <= Date.now();
 }
 
 /** The result of the first pass. */
