@@ -10,6 +10,7 @@ import { SlowestFiles } from './test/support/slowest-files.js';
 import {
   FULL_IN_PROCESS_FILES,
   QUICK_PROCESS_FILES,
+  QUICK_SERIAL_FILES,
   SERIAL_PROCESS_FILES,
   SHARED_CLUSTER_FILES,
 } from './test/tiers.js';
@@ -46,6 +47,8 @@ const PROCESS = {
 
 const ONE_AT_A_TIME = { ...PROCESS, maxWorkers: 1 };
 
+const QUICK_FILES = [...QUICK_PROCESS_FILES, ...QUICK_SERIAL_FILES, ...SHARED_CLUSTER_FILES];
+
 const PROJECTS = [
   {
     ...IN_PROCESS,
@@ -56,8 +59,8 @@ const PROJECTS = [
   { ...PROCESS, name: 'quick:process', include: QUICK_PROCESS_FILES },
   {
     ...ONE_AT_A_TIME,
-    name: 'quick:process-shared',
-    include: SHARED_CLUSTER_FILES,
+    name: 'quick:process-serial',
+    include: [...QUICK_SERIAL_FILES, ...SHARED_CLUSTER_FILES],
     sequence: { groupOrder: 2 },
   },
   { ...IN_PROCESS, name: 'full:in-process', include: FULL_IN_PROCESS_FILES },
@@ -65,7 +68,7 @@ const PROJECTS = [
     ...PROCESS,
     name: 'full:process',
     include: ['test/process/**/*.test.ts'],
-    exclude: [...QUICK_PROCESS_FILES, ...SHARED_CLUSTER_FILES, ...SERIAL_PROCESS_FILES],
+    exclude: [...QUICK_FILES, ...SERIAL_PROCESS_FILES],
   },
   {
     ...ONE_AT_A_TIME,
@@ -77,7 +80,7 @@ const PROJECTS = [
 
 const LONG =
   /\/test\/(sim|process\/(churn|damage|documented-examples|growing|log-nodes|large-slot|released-data|stop))/;
-const LISTED = [...QUICK_PROCESS_FILES, ...SHARED_CLUSTER_FILES, ...FULL_IN_PROCESS_FILES];
+const LISTED = [...QUICK_FILES, ...FULL_IN_PROCESS_FILES];
 
 function rank({ moduleId }: TestSpecification): number {
   const position = LISTED.findIndex((path) => moduleId.endsWith(`/${path}`));

@@ -6,7 +6,6 @@
 /** Files with real nodes in the quick tier, in the order in which they start. */
 export const QUICK_PROCESS_FILES = [
   'test/process/redis-packages.test.ts',
-  'test/process/update.test.ts',
   'test/process/crash.test.ts',
   'test/process/install.test.ts',
   'test/process/readme.test.ts',
@@ -14,6 +13,9 @@ export const QUICK_PROCESS_FILES = [
   'test/process/restart.test.ts',
   'test/process/client-failover.test.ts',
 ];
+
+/** Files of the quick tier that let no call fail while a node is down. They run alone, because load can make gossip suspect a second node. */
+export const QUICK_SERIAL_FILES = ['test/process/update.test.ts'];
 
 /** Feature tests of the quick tier that share one cluster (`test/support/shared-cluster.ts`). They run one at a time. */
 export const SHARED_CLUSTER_FILES = [

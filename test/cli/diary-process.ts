@@ -1,8 +1,10 @@
 /** A process that writes down what it meets, and ends when it is told to stop. */
-import { appendFileSync } from 'node:fs';
+import { appendFileSync, openSync } from 'node:fs';
 import { onStop } from '../../src/cli/stopping.js';
 
-const say = (text: string | number): void => appendFileSync(process.env.DIARY!, `${text} `);
+// The file is opened once, so that a late signal does not create it again while the test removes its folder.
+const diary = openSync(process.env.DIARY!, 'a');
+const say = (text: string | number): void => appendFileSync(diary, `${text} `);
 const forget = onStop(process.ppid, process.env, () => {
   forget();
   say('stopped');
