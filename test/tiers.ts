@@ -28,7 +28,6 @@ export const SHARED_CLUSTER_FILES = [
 export const FULL_IN_PROCESS_FILES = [
   'test/sim/raft-mutations.test.ts',
   'test/sim/log-mutations.test.ts',
-  'test/sim/without-bugs.test.ts',
   'test/sim/side-by-side.test.ts',
   'test/sim/replacements.test.ts',
   'test/sim/seeds.test.ts',
@@ -62,8 +61,22 @@ export const FULL_IN_PROCESS_FILES = [
 /** Files of the full tier that bound the number or the length of elections. They run one at a time, because load alone can start one. So do files that keep all processors busy. */
 export const SERIAL_PROCESS_FILES = [
   'test/process/bullmq-large.test.ts',
-  'test/process/hosts.test.ts',
   'test/process/large-values.test.ts',
+  'test/process/restart-command.test.ts',
   'test/process/scripts.test.ts',
   'test/process/steady-leaders.test.ts',
+];
+
+/** Files that only `npm run campaign` runs. This list may only shrink: a file moves to the full tier once it passes there in time. */
+export const CAMPAIGN_FILES = [
+  'test/process/configured-anew.test.ts',
+  'test/process/hosts.test.ts',
+  'test/process/install-from-git.test.ts',
+  'test/process/large-reads.test.ts',
+  'test/process/lost-promises.test.ts',
+  'test/process/memory-system.test.ts',
+  'test/process/pause.test.ts',
+  'test/process/reused-id.test.ts',
+  'test/process/secure-shards.test.ts',
+  'test/sim/without-bugs.test.ts',
 ];
