@@ -62,7 +62,7 @@ export class NodeRunner {
   #requestStop: () => void = () => {};
   #isStopRequested = false;
   #isLeaveRequested = false;
-  /** Undefined while the node starts or stops. */
+  /** There is no node while it starts or stops. */
   #node: Node | undefined;
   /** During a rejoin this is still the host of the stopped node, which rejects calls with a retriable error. */
   #host: CallHost | undefined;

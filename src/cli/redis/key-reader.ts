@@ -16,7 +16,7 @@ const MAX_SHOWN_KEY_BYTES = 80;
 
 export interface DumpedKey {
   readonly key: Buffer;
-  /** Undefined if the key does not exist. */
+  /** A key that does not exist has no dump. */
   readonly dump: Buffer | undefined;
   /** Milliseconds since 1970, or 0 if the key does not expire. */
   readonly expiresAtMs: number;
