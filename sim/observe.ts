@@ -12,6 +12,7 @@ import { ClusterTime } from '../src/protocol/time/cluster-time.js';
 import { DataReplica } from '../src/replication/log/data-replica.js';
 import { Replica } from '../src/replication/log/replica.js';
 import { QuorumReplica } from '../src/replication/quorum/quorum-replica.js';
+import { LostEntries } from '../src/server/repair/lost-entries.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../src/store/slots/slot-entries.js';
 import type { Checkers } from './checkers/checkers.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
@@ -76,6 +77,15 @@ export function observeReplicas(
           for (const entry of effects.committed)
             checkers.logs.committed(node, collecting.logNumber, entry, false);
           return effects;
+        },
+    ),
+    patchMethod(
+      LostEntries.prototype,
+      'replace',
+      (original) =>
+        function (this: LostEntries, logNumber, index, buckets) {
+          checkers.logs.replaced(logNumber, index);
+          return original.call(this, logNumber, index, buckets);
         },
     ),
     // `guard` is where a replica stops itself.

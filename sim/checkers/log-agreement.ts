@@ -3,7 +3,8 @@
  * of a group, and each life of a replica commits in order, without gaps.
  *
  * A primary commits alone, and a later primary may have another entry at the same index. But there is only one entry for each
- * index and term, so the log of a follower is a prefix of its primary's.
+ * index and term, so the log of a follower is a prefix of its primary's. The exception is an entry whose only copy was damaged: the
+ * repair of the log puts another one in its place.
  */
 import type { LogEntry } from '../../src/protocol/log-core.js';
 import { SimulationViolation } from './violation.js';
@@ -11,7 +12,10 @@ import { SimulationViolation } from './violation.js';
 interface Committed {
   readonly term: number;
   readonly fingerprint: number;
+  readonly index: number;
   readonly by: string;
+  /** Whether a second node has committed the entry. */
+  isReplicated: boolean;
 }
 
 export class LogAgreement {
@@ -33,6 +37,13 @@ export class LogAgreement {
     this.#groups.clear();
   }
 
+  /** A node has replaced a damaged entry. That is correct only if no second node has committed it. */
+  replaced(group: number, index: number): void {
+    const entries = this.#groups.get(group);
+    for (const [place, known] of entries ?? [])
+      if (known.index === index && !known.isReplicated) entries?.delete(place);
+  }
+
   /** Records an entry that a replica has committed. `isAlone`: its primary committed it without waiting for other members. */
   committed(node: string, group: number, entry: LogEntry, isAlone = false): void {
     const place = isAlone ? `${entry.index}/${entry.term}` : entry.index;
@@ -44,10 +55,17 @@ export class LogAgreement {
     const fingerprint = this.#fingerprint(entry.payload);
     const known = entries.get(place);
     if (known === undefined) {
-      entries.set(place, { term: entry.term, fingerprint, by: node });
+      entries.set(place, {
+        index: entry.index,
+        term: entry.term,
+        fingerprint,
+        by: node,
+        isReplicated: false,
+      });
       this.#entries++;
       return;
     }
+    if (node !== known.by) known.isReplicated = true;
     if (known.term !== entry.term || known.fingerprint !== fingerprint)
       throw new SimulationViolation(
         'log agreement',

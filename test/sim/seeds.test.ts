@@ -186,6 +186,12 @@ const KEPT: readonly (readonly [what: string, seed: string, focus: Focus, size: 
     { topology: 'static' },
     { nodes: 6, steps: 30_000 },
   ],
+  [
+    'damage to an entry that only the primary has',
+    '926130005',
+    { topology: 'static' },
+    { nodes: 3, steps: 30_000 },
+  ],
   ['a crash of all nodes soon after the cluster has formed', '80288', {}, { nodes: 3, steps: 3000 }],
   [
     'a wrong clock that two nodes go by while the third is away',
