@@ -147,6 +147,20 @@ export const CASES = {
     await assert.rejects(job.moveToCompleted('late', 'token'), /lock|state/i);
   },
 
+  async 'a worker renews the lock of a long job'(scene) {
+    await scene.add(1);
+    // The job never ends, so no renewal can cross its end.
+    const worker = scene.worker(() => new Promise(() => {}), { lockRenewTime: 400 });
+    const { jobIds } = await new Promise((resolve) => worker.once('locksRenewed', resolve));
+    assert.deepEqual(jobIds, ['1']);
+    await scene.redis.pexpire(`${scene.queue.toKey('1')}:lock`, HOUR_MS / 4);
+    await until(
+      'the lock is renewed again',
+      async () => (await scene.redis.pttl(`${scene.queue.toKey('1')}:lock`)) > HOUR_MS / 2,
+    );
+    await worker.close(true);
+  },
+
   async 'a parent runs after its children, and gets their results'(scene) {
     const parents = scene.otherQueue(`${scene.name}-parents`);
     const sum = async (job) => Object.values(await job.getChildrenValues()).reduce((a, b) => a + b, job.data);

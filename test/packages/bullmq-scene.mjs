@@ -9,6 +9,11 @@ const { FlowProducer, Queue, QueueEvents, Worker } = await import(process.env.BU
 const BULK_JOBS = 200;
 const LOOK_EVERY_MS = 25;
 const PATIENCE_MS = 250_000;
+/**
+ * Neither timer fires during a case. A worker that polls would hide a missed wake-up. A renewal of a lock that crosses the end of
+ * its job makes BullMQ emit an error, on Redis too, and a busy machine stretches a job until the first renewal.
+ */
+const WORKER_TIMERS = { drainDelay: 600, lockDuration: 3_600_000 };
 
 /** Waits until `read` gives something true. */
 export async function until(what, read) {
@@ -45,8 +50,7 @@ export class Scene {
 
   /** Without `work` the case takes the jobs by itself. */
   worker(work, options = {}, name = this.name) {
-    // A worker that is not woken looks again after this many seconds: later than the case may take.
-    return this.#keep(new Worker(name, work, { ...this.#options, drainDelay: 600, ...options }));
+    return this.#keep(new Worker(name, work, { ...this.#options, ...WORKER_TIMERS, ...options }));
   }
 
   /** They begin with the first event of the queue. */
