@@ -8,7 +8,6 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { COMPILED } from './test/support/compiled-sources.js';
 import { SlowestFiles } from './test/support/slowest-files.js';
 import {
-  CAMPAIGN_FILES,
   FULL_IN_PROCESS_FILES,
   QUICK_PROCESS_FILES,
   QUICK_SERIAL_FILES,
@@ -50,14 +49,12 @@ const ONE_AT_A_TIME = { ...PROCESS, maxWorkers: 1 };
 
 const QUICK_FILES = [...QUICK_PROCESS_FILES, ...QUICK_SERIAL_FILES, ...SHARED_CLUSTER_FILES];
 
-const hasRealNodes = (path: string): boolean => path.startsWith('test/process/');
-
 const PROJECTS = [
   {
     ...IN_PROCESS,
     name: 'quick:in-process',
     include: ['test/**/*.test.ts'],
-    exclude: ['test/process/**', '**/node_modules/**', ...FULL_IN_PROCESS_FILES, ...CAMPAIGN_FILES],
+    exclude: ['test/process/**', '**/node_modules/**', ...FULL_IN_PROCESS_FILES],
   },
   { ...PROCESS, name: 'quick:process', include: QUICK_PROCESS_FILES },
   {
@@ -71,24 +68,13 @@ const PROJECTS = [
     ...PROCESS,
     name: 'full:process',
     include: ['test/process/**/*.test.ts'],
-    exclude: [...QUICK_FILES, ...SERIAL_PROCESS_FILES, ...CAMPAIGN_FILES],
+    exclude: [...QUICK_FILES, ...SERIAL_PROCESS_FILES],
   },
   {
     ...ONE_AT_A_TIME,
     name: 'full:process-serial',
     include: SERIAL_PROCESS_FILES,
     sequence: { groupOrder: 3 },
-  },
-  {
-    ...IN_PROCESS,
-    name: 'campaign:in-process',
-    include: CAMPAIGN_FILES.filter((path) => !hasRealNodes(path)),
-  },
-  {
-    ...ONE_AT_A_TIME,
-    name: 'campaign:process',
-    include: CAMPAIGN_FILES.filter(hasRealNodes),
-    sequence: { groupOrder: 4 },
   },
 ];
 

@@ -5,7 +5,6 @@
 
 /** Files with real nodes in the quick tier, in the order in which they start. */
 export const QUICK_PROCESS_FILES = [
-  'test/process/redis-packages.test.ts',
   'test/process/crash.test.ts',
   'test/process/install.test.ts',
   'test/process/readme.test.ts',
@@ -14,8 +13,11 @@ export const QUICK_PROCESS_FILES = [
   'test/process/client-failover.test.ts',
 ];
 
-/** Files of the quick tier that let no call fail while a node is down. They run alone, because load can make gossip suspect a second node. */
-export const QUICK_SERIAL_FILES = ['test/process/update.test.ts'];
+/**
+ * Files of the quick tier that let no call fail while a node is down. They run alone, because load can make gossip suspect a second
+ * node, and can delay a call past the timeouts of the packages made for Redis.
+ */
+export const QUICK_SERIAL_FILES = ['test/process/redis-packages.test.ts', 'test/process/update.test.ts'];
 
 /** Feature tests of the quick tier that share one cluster (`test/support/shared-cluster.ts`). They run one at a time. */
 export const SHARED_CLUSTER_FILES = [
@@ -28,6 +30,7 @@ export const SHARED_CLUSTER_FILES = [
 export const FULL_IN_PROCESS_FILES = [
   'test/sim/raft-mutations.test.ts',
   'test/sim/log-mutations.test.ts',
+  'test/sim/without-bugs.test.ts',
   'test/sim/side-by-side.test.ts',
   'test/sim/replacements.test.ts',
   'test/sim/seeds.test.ts',
@@ -61,22 +64,9 @@ export const FULL_IN_PROCESS_FILES = [
 /** Files of the full tier that bound the number or the length of elections. They run one at a time, because load alone can start one. So do files that keep all processors busy. */
 export const SERIAL_PROCESS_FILES = [
   'test/process/bullmq-large.test.ts',
+  'test/process/hosts.test.ts',
   'test/process/large-values.test.ts',
   'test/process/restart-command.test.ts',
   'test/process/scripts.test.ts',
   'test/process/steady-leaders.test.ts',
-];
-
-/** Files that only `npm run campaign` runs. This list may only shrink: a file moves to the full tier once it passes there in time. */
-export const CAMPAIGN_FILES = [
-  'test/process/configured-anew.test.ts',
-  'test/process/hosts.test.ts',
-  'test/process/install-from-git.test.ts',
-  'test/process/large-reads.test.ts',
-  'test/process/lost-promises.test.ts',
-  'test/process/memory-system.test.ts',
-  'test/process/pause.test.ts',
-  'test/process/reused-id.test.ts',
-  'test/process/secure-shards.test.ts',
-  'test/sim/without-bugs.test.ts',
 ];

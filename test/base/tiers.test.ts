@@ -1,4 +1,4 @@
-/** CI runs every test file of the repository exactly once, except those that are listed for the campaign. */
+/** CI runs every test file of the repository exactly once. */
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -27,8 +27,8 @@ async function listTierFiles(): Promise<string[]> {
   return (JSON.parse(stdout) as { file: string }[]).map(({ file }) => relative(ROOT, file));
 }
 
-test('every test file is in exactly one tier, or listed for the campaign', async () => {
-  expect([...(await listTierFiles()), ...lists.CAMPAIGN_FILES].sort()).toEqual(findTestFiles().sort());
+test('every test file is in exactly one tier', async () => {
+  expect((await listTierFiles()).sort()).toEqual(findTestFiles().sort());
 });
 
 test('the lists of the tiers name only files that exist', () => {
