@@ -13,14 +13,21 @@
  * A sync may block the event loop, on a busy machine for longer than everything else takes. So there is only one in each turn,
  * and everything that can be done before it is done first. A write then needs fewer turns, and each turn serves more writes.
  *
+ * Followers are the exception in step 4. An append also says that the previous entry is committed, and a follower that applied that
+ * entry before its sync would make the leader's client wait for it a second time. So a replica on which no request waits applies
+ * after the next sync, when the acknowledgement has left, or after `MAX_APPLY_DELAY_MS` if the disk is slow.
+ *
  * Invariant: after a failure of the log or of a turn, nothing is promised or acknowledged any more, and `onFailure` is called
  * once.
  */
 import { asError } from '../base/errors.js';
-import type { Clock } from '../env/env.js';
+import type { Clock, Timer } from '../env/env.js';
 import type { WriteAheadLog } from '../log/types.js';
 import type { PeerHub } from '../peers/peer-hub.js';
 import { StallWatch } from './stall-watch.js';
+
+/** The longest time for which committed entries wait for a sync. Watches and stale reads on a follower lag by this much at most. */
+const MAX_APPLY_DELAY_MS = 20;
 
 /** The parts of a replica that the pump uses. */
 export interface Pumped {
@@ -31,6 +38,8 @@ export interface Pumped {
    * must wait for the sync.
    */
   collect(awaiting: Pumped[]): void;
+  /** Whether the replica has committed entries for which no request on this node waits. */
+  readonly canApplyLater?: boolean;
   /** Applies committed entries. */
   applyCommitted(): void;
   /** Called when the oldest sync for which the replica has waited is complete. Sends the promises that depend on it. */
@@ -58,6 +67,12 @@ export class Pump {
   /** Number of commits of the log that are not durable yet. */
   #commits = 0;
   readonly #stall = new StallWatch();
+  /** Replicas that apply their committed entries after the next sync. */
+  readonly #postponed = new Set<Pumped>();
+  /** Whether the next turn applies postponed entries. It postpones nothing, so that constant writes cannot starve a follower. */
+  #isApplyDue = false;
+  /** One timer serves all syncs of its period, so it may end a delay early. */
+  #applyTimer: Timer | undefined;
 
   constructor(clock: Clock, log: WriteAheadLog, peers: PeerHub, onFailure: (error: Error) => void) {
     this.#clock = clock;
@@ -126,6 +141,7 @@ export class Pump {
   /** From now on nothing is sent, written or applied. */
   stop(): void {
     this.#stopped = true;
+    this.#applyTimer?.cancel();
   }
 
   /**
@@ -155,8 +171,13 @@ export class Pump {
     const awaiting: Pumped[] = [];
     for (const replica of replicas) replica.collect(awaiting);
     const syncs = awaiting.length > 0;
-    if (syncs) this.#peers.flush();
-    for (const replica of replicas) replica.applyCommitted();
+    const mayPostpone = !this.#isApplyDue && (syncs || this.#commits > 0);
+    if (syncs || this.#isApplyDue) this.#peers.flush();
+    this.#isApplyDue = false;
+    for (const replica of replicas) {
+      if (mayPostpone && replica.canApplyLater === true) this.#postpone(replica);
+      else replica.applyCommitted();
+    }
     if (!syncs) this.#peers.flush();
     for (const participant of this.#participants) participant.endTurn();
     replicas.clear();
@@ -165,6 +186,21 @@ export class Pump {
     this.#log.commit((error) => this.#guard(() => this.#synced(awaiting, error)));
     // The sync may take long, and nothing else may happen before its end.
     if (this.#peers.isGathering) this.schedule();
+  }
+
+  #postpone(replica: Pumped): void {
+    this.#postponed.add(replica);
+    this.#applyTimer ??= this.#clock.setTimer(MAX_APPLY_DELAY_MS, () => {
+      this.#applyTimer = undefined;
+      this.#resumePostponed();
+    });
+  }
+
+  #resumePostponed(): void {
+    if (this.#postponed.size === 0) return;
+    this.#isApplyDue = true;
+    for (const replica of this.#postponed) this.markDirty(replica);
+    this.#postponed.clear();
   }
 
   #synced(awaiting: readonly Pumped[], error: Error | undefined): void {
@@ -176,5 +212,6 @@ export class Pump {
       // The next turn sends the promises, in one frame with its own messages.
       this.markDirty(replica);
     }
+    this.#resumePostponed();
   }
 }

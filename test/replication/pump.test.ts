@@ -206,6 +206,38 @@ describe('a turn', () => {
   });
 });
 
+describe('a replica that can apply later', () => {
+  const lazy = (fixture: Fixture, writes: boolean): Pumped =>
+    Object.assign(fixture.add('a', 1, writes), { canApplyLater: true });
+
+  test('applies after its promise has left, even if it has more to sync by then', () => {
+    const fixture = new Fixture();
+    fixture.pump.markDirty(lazy(fixture, true));
+    for (let i = 0; i < 3; i++) fixture.env.clock.turn();
+    expect(fixture.events).toEqual([
+      ...['a gathers', 'a collects', 'frame', 'sync', 'a promises'],
+      ...['a gathers', 'a collects', 'frame', 'a applies'],
+    ]);
+  });
+
+  test('applies at once when there is nothing to sync', () => {
+    const fixture = new Fixture();
+    fixture.pump.markDirty(lazy(fixture, false));
+    fixture.env.clock.run();
+    expect(fixture.events).toEqual(['a gathers', 'a collects', 'a applies', 'frame']);
+  });
+
+  test('leaves no timer behind when the pump stops', () => {
+    const fixture = new Fixture();
+    const timersBefore = fixture.env.clock.waitingMs;
+    fixture.pump.markDirty(lazy(fixture, true));
+    fixture.env.clock.turn();
+    expect(fixture.env.clock.waitingMs).toHaveLength(timersBefore.length + 1);
+    fixture.pump.stop();
+    expect(fixture.env.clock.waitingMs).toEqual(timersBefore);
+  });
+});
+
 describe('after the log has failed', () => {
   test('nothing is promised, sent or applied any more, and that is told once', () => {
     const fixture = new Fixture();

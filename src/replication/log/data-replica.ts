@@ -283,6 +283,13 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     return this.slotFetcher.hasAllOf(node) && this.recordRepair.hasNothingFor(node);
   }
 
+  /** Writes and blocked clients wait only on a member that proposes. Reads may wait on any member. */
+  get canApplyLater(): boolean {
+    return (
+      this.applyBacklog && !this.leading && !this.accepts && !this.hasReadyReads && !this.#longWork.hasReads
+    );
+  }
+
   override applyCommitted(): void {
     const appliedBefore = this.appliedIndex;
     if (this.#longWork.hasReads) this.guard(() => this.#longWork.serveReads());

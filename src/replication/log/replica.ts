@@ -642,6 +642,11 @@ export abstract class Replica<Read>
     return areServed;
   }
 
+  /** Whether reads or barriers know their read index, and wait only for entries to be applied. */
+  protected get hasReadyReads(): boolean {
+    return !this.#reads.isNoneReady;
+  }
+
   /** Whether committed entries wait to be applied. */
   get applyBacklog(): boolean {
     return this.#state.hasBacklog;

@@ -2,7 +2,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { logNumberOf } from '../../../src/replication/log/log-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
-import { ReplicaWorld, TestRequest } from '../../support/replica-world.js';
+import { type Member, ReplicaWorld, TestRequest } from '../../support/replica-world.js';
 import { bucketOf, type Word } from '../../support/test-machine.js';
 
 /** A follower of the present leader. */
@@ -415,5 +415,78 @@ describe('a restarted replica', () => {
       for (let i = 0; i < 40; i++) expect(world.run('GET', `k${i}`)).toBe(String(i));
       world.agree();
     }
+  });
+});
+
+describe('a follower with an entry to sync', () => {
+  /** Commits a first write, and proposes a second one. The append of the second tells the follower that the first is committed. */
+  function writeTwice(world: ReplicaWorld): number {
+    const { replica } = world.leader();
+    world.agree();
+    // The writes fall between two ticks, so no heartbeat brings the commit index earlier.
+    world.pass(42);
+    world.run('SET', 'k', 'first');
+    const firstIndex = replica.appliedIndex;
+    replica.enqueue(world.request(['SET', 'k', 'second']));
+    return firstIndex;
+  }
+
+  /** Holds back the end of the member's syncs. Returns a function that ends them. */
+  function holdSyncs({ life: { log } }: Member): () => void {
+    const held: Parameters<typeof log.commit>[0][] = [];
+    const spy = vi.spyOn(log, 'commit').mockImplementation((onDurable) => void held.push(onDurable));
+    return () => {
+      spy.mockRestore();
+      for (const onDurable of held) log.commit(onDurable);
+    };
+  }
+
+  /** Returns a follower that knows of a committed write, and waits for the sync of the next one. */
+  function startSlowSync(world: ReplicaWorld) {
+    const follower = followerOf(world);
+    const firstIndex = writeTwice(world);
+    world.until('the follower has the first write', () => follower.replica.status().lastIndex === firstIndex);
+    world.until('the follower has synced it', () => !follower.life.pump.isSyncing);
+    const endSyncs = holdSyncs(follower);
+    world.until('the follower syncs the second write', () => follower.life.pump.isSyncing);
+    expect(follower.replica.status().commitIndex).toBe(firstIndex);
+    expect(follower.replica.appliedIndex).toBe(firstIndex - 1);
+    return { follower, firstIndex, endSyncs };
+  }
+
+  test('sends its acknowledgement of an entry before it applies the previous one', () => {
+    const world = new ReplicaWorld({ seed: 'acknowledge', members: 2 });
+    const { follower, firstIndex, endSyncs } = startSlowSync(world);
+    const { hub } = follower.life;
+    const { machine } = follower.replica;
+    const events: string[] = [];
+    const apply = machine.apply.bind(machine);
+    const framesBefore = hub.statistics().framesSent;
+    vi.spyOn(machine, 'apply').mockImplementation((index, ...rest) => {
+      events.push(`entry ${index} after ${hub.statistics().framesSent - framesBefore} frame`);
+      return apply(index, ...rest);
+    });
+    endSyncs();
+    world.until('the follower applies', () => events.length > 0);
+    expect(events).toEqual([`entry ${firstIndex} after 1 frame`]);
+    world.agree();
+  });
+
+  test('applies committed entries although its sync does not end', () => {
+    const world = new ReplicaWorld({ seed: 'slow sync', members: 2 });
+    const { follower, firstIndex } = startSlowSync(world);
+    world.pass(21);
+    expect(follower.life.pump.isSyncing).toBe(true);
+    expect(follower.replica.appliedIndex).toBe(firstIndex);
+  });
+
+  test('does not let a read wait for its sync', () => {
+    const world = new ReplicaWorld({ seed: 'read', members: 2 });
+    const { follower } = startSlowSync(world);
+    const read = world.request(['GET', 'k']);
+    follower.replica.enqueueFollowerRead(read);
+    world.pass(10);
+    expect(follower.life.pump.isSyncing).toBe(true);
+    expect(read.outcome).toBe('first');
   });
 });
