@@ -15,6 +15,7 @@ import { effort } from '../support/effort.js';
 import { elementCount, loseElements, removeLeftOvers } from '../support/elements.js';
 import { type Run, readEverything, writeRandomly } from '../support/random-history.js';
 import { plain, TestMachine } from '../support/test-machine.js';
+import { evalWords, TrialMachine } from '../support/trial-machine.js';
 import { MemoryIo } from './memory-io.js';
 import { BackupWriter, describeBucket, RestoreCluster } from './restore-cluster.js';
 
@@ -175,6 +176,48 @@ test.each(SEEDS)('a restored bucket reads as its source did: seed %i', async (se
   deleteAll();
   removeLeftOvers(store);
   expect(elementCount(store, cluster.buckets.get(name)!.id), 'elements without a key').toBe(0);
+});
+
+const FILL = `local key, count = KEYS[1], tonumber(ARGV[1])
+  redis.call('SET', key, ('x'):rep(count), 'EX', 3600)
+  for i = 1, count do
+    redis.call('HSET', key .. ':hash', i, 'value ' .. i)
+    redis.call('RPUSH', key .. ':list', i)
+    redis.call('SADD', key .. ':set', i)
+    redis.call('ZADD', key .. ':zset', -i, i)
+    redis.call('XADD', key .. ':stream', '*', 'number', i)
+  end
+  redis.call('XGROUP', 'CREATE', key .. ':stream', 'group', 0)
+  return redis.call('EXPIRE', key .. ':hash', 3600)`;
+const CHANGE = `local key = KEYS[1]
+  redis.call('DEL', key .. ':set')
+  redis.call('RENAME', key .. ':zset', key .. ':renamed')
+  redis.call('LPOP', key .. ':list', 2)
+  return redis.call('HDEL', key .. ':hash', 1)`;
+
+test.each(['a backup', 'an archive'])('%s restores the keys and collections that scripts wrote', async (kind) => {
+  const cluster = startCluster(kind);
+  const source = describeBucket(0, { name: 'source', replication: 'raft', keys: 'together' });
+  const store = new TrialMachine({ buckets: [source] });
+  const evaluate = (...call: Parameters<typeof evalWords>): void => {
+    const { logged } = store.try([store.queue(evalWords(...call))]);
+    expect(store.apply(store.encode(logged))[1]).toBe(1);
+  };
+  evaluate(FILL, 'small', 3);
+  evaluate(FILL, 'large', 300);
+  const isArchive = kind === 'an archive';
+  const before = readEverything((...words) => store.run(...words));
+  const writer = new BackupWriter(store, source, isArchive);
+  // A backup must leave these changes out, and an archive must have them.
+  evaluate(CHANGE, 'small');
+  evaluate(CHANGE, 'large');
+  evaluate(FILL, 'later', 30);
+  store.nowMs++;
+  if (isArchive) writer.markMoment();
+  await restore(cluster, writer.save(folder), { atMs: isArchive ? store.nowMs : undefined });
+  const restored = readEverything(bindBucket(cluster, 'target'));
+  expect(restored).toEqual(isArchive ? readEverything((...words) => store.run(...words)) : before);
+  expect(cluster.run('target', 'dbsize')).toBe(isArchive ? 16 : 12);
 });
 
 test('a new bucket gets every field of the policy, and an existing one is compared with it', () => {
