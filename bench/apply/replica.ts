@@ -94,7 +94,7 @@ export class Replica {
     const queue = commands.map(toQueued);
     while (queue.some(({ hasScript }) => hasScript)) {
       const startUs = readProcessorUs();
-      const trial = new EntryTrial(this.#machine, this.#watch, this.#nowMs, true);
+      const trial = new EntryTrial(this.#machine, this.#watch, this.#nowMs, 'large');
       trial.run(queue);
       this.#costs.trial += readProcessorUs() - startUs;
       this.#apply(trial.logged, true);
@@ -150,6 +150,6 @@ function toQueued({ name, args }: Command): QueuedCommand {
     upkeep: undefined,
     sizeBytes: 0,
     hasScript: mayRunScript(definition, args),
-    isSlow: false,
+    tier: 'quick',
   };
 }

@@ -26,6 +26,12 @@ export const LIMITS = {
   /** The default of `limits.scriptTimeout`, which is when Redis calls a script busy, and its greatest value. */
   scriptTimeoutMs: 5000,
   maxScriptTimeoutMs: 60_000,
+  /**
+   * A script that reads or writes more records gets this multiple of the timeout, up to the greatest value. Job queues remove tens of
+   * thousands of jobs in one script, while an endless loop mostly stays on a few keys.
+   */
+  largeScriptRecords: 10_000,
+  largeScriptTimeoutFactor: 6,
   /** What one script writes, with its reply. It is one entry of the log, and has room for a value of the greatest size. */
   maxEffectsBytes: 160 * MIB,
   /** Longest value. */

@@ -2,11 +2,18 @@
  * Bounds the time for which scripts block this node. A script checks its deadline itself. A watchdog ends those that a defect of the
  * runtime keeps from checking, and such a script is then rejected for a while, so that a client's retries do not stall the node again.
  */
+import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
 import type { Env, Watchdog, WatchdogOutcome } from '../env/env.js';
 import type { TimeLimit } from '../script/meter.js';
 
-/** A script that takes longer is stopped, announced to the peers (`busy-notices.ts`), and run again with the full timeout. */
+/**
+ * A script that outgrows its tier is stopped, and run again in a higher one. A `quick` script has `QUICK_SCRIPT_MS`. A `slow` one has
+ * the configured timeout. A `large` one has read or written many records, and has a multiple of that timeout. The higher two tiers are
+ * announced to the peers (`busy-notices.ts`), and run alone.
+ */
+export type ScriptTier = 'quick' | 'slow' | 'large';
+
 export const QUICK_SCRIPT_MS = 50;
 /** The watchdog leaves this much time for the operation during which the deadline passes. */
 const WATCHDOG_MARGIN_MS = 2000;
@@ -15,12 +22,17 @@ const BLOCKED_MS = 60_000;
 export class Deadline implements TimeLimit {
   /** Whether `isExpired` has returned true since the last `restart`. */
   hasExpired = false;
+  /** Whether the running command has too many records for its tier. The deadline has then expired. */
+  hasTooManyRecords = false;
   readonly limitMs: number;
   readonly #watchdog: Watchdog;
   readonly #createdMs: number;
+  readonly #maxRecords: number;
   #endMs: number;
+  #recordCount = 0;
 
-  constructor(watchdog: Watchdog, limitMs: number) {
+  constructor(watchdog: Watchdog, limitMs: number, maxRecords: number) {
+    this.#maxRecords = maxRecords;
     this.#watchdog = watchdog;
     this.limitMs = limitMs;
     this.#createdMs = watchdog.nowMs();
@@ -32,7 +44,15 @@ export class Deadline implements TimeLimit {
     const nowMs = this.#watchdog.nowMs();
     this.#endMs = nowMs + this.limitMs;
     this.hasExpired = false;
+    this.hasTooManyRecords = false;
+    this.#recordCount = 0;
     return nowMs - this.#createdMs;
+  }
+
+  countRecord(): void {
+    if (++this.#recordCount <= this.#maxRecords) return;
+    this.hasTooManyRecords = true;
+    this.hasExpired = true;
   }
 
   isExpired(): boolean {
@@ -44,26 +64,28 @@ export class Deadline implements TimeLimit {
 export class ScriptWatch {
   readonly #env: Pick<Env, 'clock' | 'watchdog'>;
   readonly #logger: Logger;
-  readonly #timeoutMs: number;
+  readonly #limitsMs: Readonly<Record<ScriptTier, number>>;
   /** By SHA-1, the oldest first. */
   readonly #blockedUntilMs = new Map<string, number>();
 
   constructor(env: Pick<Env, 'clock' | 'watchdog'>, logger: Logger, timeoutMs: number) {
     this.#env = env;
     this.#logger = logger;
-    this.#timeoutMs = timeoutMs;
+    this.#limitsMs = {
+      quick: Math.min(QUICK_SCRIPT_MS, timeoutMs),
+      slow: timeoutMs,
+      large: Math.min(LIMITS.largeScriptTimeoutFactor * timeoutMs, LIMITS.maxScriptTimeoutMs),
+    };
   }
 
-  /** The longest time for which an announced script can block the node. */
-  get longestRunMs(): number {
-    return this.#timeoutMs + WATCHDOG_MARGIN_MS;
+  /** Returns the longest time for which a script can block the node. */
+  longestRunMs(tier: ScriptTier): number {
+    return this.#limitsMs[tier] + WATCHDOG_MARGIN_MS;
   }
 
-  createDeadline(isAnnounced: boolean): Deadline {
-    return new Deadline(
-      this.#env.watchdog,
-      isAnnounced ? this.#timeoutMs : Math.min(QUICK_SCRIPT_MS, this.#timeoutMs),
-    );
+  createDeadline(tier: ScriptTier): Deadline {
+    const maxRecords = tier === 'large' ? Number.POSITIVE_INFINITY : LIMITS.largeScriptRecords;
+    return new Deadline(this.#env.watchdog, this.#limitsMs[tier], maxRecords);
   }
 
   /** Unless the outcome is `done`, the work was interrupted at any point, and its `finally` blocks have not run. */

@@ -1,5 +1,7 @@
 /** Scripts on whole nodes: they run once, keep their order and their leader, and cannot stop the cluster. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
+import { LIMITS } from '../../src/base/limits.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { EntryTrial } from '../../src/replication/log/entry-trial.js';
 import { ScriptEngine } from '../../src/script/engine.js';
@@ -80,6 +82,19 @@ describe.each(['raft', 'mencius', 'primary'] as const)('in a %s bucket', (replic
     await world.pass(3000);
     expect(listTerms()).toBe(terms);
   });
+});
+
+test('a script with many records may outlast the timeout, and costs no election', async () => {
+  onTestFinished(changeLimits({ largeScriptRecords: 100 }));
+  const { world, follower, listTerms } = await startCluster();
+  const terms = listTerms();
+  // In the simulator this takes about ten seconds.
+  const source = "for i = 1, 1500 do redis.call('rpush', KEYS[1], i) end return redis.call('llen', KEYS[1])";
+  const startMs = world.scheduler.nowMs;
+  expect(await world.run(follower, evalWords(source, 'list'))).toBe(1500);
+  expect(world.scheduler.nowMs - startMs).toBeGreaterThan(LIMITS.scriptTimeoutMs);
+  await world.pass(3000);
+  expect(listTerms()).toBe(terms);
 });
 
 test('a slow read-only script is answered by the leader, also when a replica was asked', async () => {

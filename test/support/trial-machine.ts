@@ -6,7 +6,7 @@ import { NodeLevel } from '../../src/base/node-level.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { Watchdog } from '../../src/env/env.js';
 import { EntryTrial, type LoggedCommand, type QueuedCommand } from '../../src/replication/log/entry-trial.js';
-import { ScriptWatch } from '../../src/replication/script-watch.js';
+import { type ScriptTier, ScriptWatch } from '../../src/replication/script-watch.js';
 import { integerText } from '../../src/store/arguments.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import { quoinGuard } from '../../src/store/commands/quoin-effects.js';
@@ -63,11 +63,11 @@ export class TrialMachine extends TestMachine {
       refuse: () => {},
     };
     const hasScript = mayRunScript(definition, args);
-    return { bucketId, definition, args, request, upkeep: undefined, sizeBytes: 0, hasScript, isSlow: false };
+    return { bucketId, definition, args, request, upkeep: undefined, sizeBytes: 0, hasScript, tier: 'quick' };
   }
 
-  try(commands: readonly QueuedCommand[], isAnnounced = false): EntryTrial {
-    const trial = new EntryTrial(this.machine, this.watch, this.nowMs, isAnnounced);
+  try(commands: readonly QueuedCommand[], tier: ScriptTier = 'quick'): EntryTrial {
+    const trial = new EntryTrial(this.machine, this.watch, this.nowMs, tier);
     trial.run(commands);
     return trial;
   }

@@ -14,7 +14,7 @@ import type { Evaluation, Trial } from '../../store/trial/trial.js';
 import { scriptEnded } from '../../store/trial/trial-state.js';
 import type { BucketCommand, GroupStateMachine } from '../../store/types.js';
 import { sizeOfArguments } from '../request.js';
-import { type Deadline, QUICK_SCRIPT_MS, type ScriptWatch } from '../script-watch.js';
+import { type Deadline, QUICK_SCRIPT_MS, type ScriptTier, type ScriptWatch } from '../script-watch.js';
 import type { PendingRequest, Refusal } from './pending.js';
 import type { BatchUpkeep } from './retention-upkeep.js';
 
@@ -34,8 +34,7 @@ export interface QueuedCommand extends BucketCommand {
   upkeep: BatchUpkeep | undefined;
   readonly sizeBytes: number;
   readonly hasScript: boolean;
-  /** The script needs more than `QUICK_SCRIPT_MS`, so it is announced and runs alone. */
-  isSlow: boolean;
+  tier: ScriptTier;
 }
 
 /** A queued command in the form in which it is logged. */
@@ -65,13 +64,14 @@ export class EntryTrial {
   #sizeBytes = 0;
 
   /** `timeMs` is the time that the entry will carry. */
-  constructor(machine: GroupStateMachine, watch: ScriptWatch, timeMs: number, isAnnounced: boolean) {
+  constructor(machine: GroupStateMachine, watch: ScriptWatch, timeMs: number, tier: ScriptTier) {
     this.#machine = machine;
     this.#watch = watch;
-    this.#isAnnounced = isAnnounced;
-    this.#deadline = watch.createDeadline(isAnnounced);
+    this.#isAnnounced = tier !== 'quick';
+    this.#deadline = watch.createDeadline(tier);
     this.#trial = machine.beginTrial(timeMs, {
       timeLimit: this.#deadline,
+      countRecord: () => this.#deadline.countRecord(),
       isBlocked: (hash) => watch.isBlocked(hash),
     });
   }
@@ -119,8 +119,9 @@ export class EntryTrial {
       this.rejected.push({ queued, reason: 'moved' });
       return false;
     }
-    if (!evaluation.isComplete && this.#deadline.hasExpired && !this.#isAnnounced) {
-      queued.isSlow = true;
+    const { hasExpired, hasTooManyRecords } = this.#deadline;
+    if (!evaluation.isComplete && (hasTooManyRecords || (hasExpired && !this.#isAnnounced))) {
+      queued.tier = hasTooManyRecords ? 'large' : 'slow';
       return false;
     }
     // The chunks of a large transaction are in the log already, and its effects would repeat them.
@@ -152,6 +153,6 @@ export class EntryTrial {
     if (!queued.hasScript) this.#log(asLogged(queued));
     else if (this.#isAnnounced) this.#logEffects(queued, this.#trial.fail(queued, scriptEnded(DID_NOT_STOP)));
     else if (hasHung) this.rejected.push({ queued, reason: STALLED });
-    else queued.isSlow = true;
+    else queued.tier = 'slow';
   }
 }

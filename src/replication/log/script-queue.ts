@@ -73,7 +73,7 @@ export class ScriptQueue {
     const hasScript = mayRunScript(definition, args);
     // Joining and converting large arguments cannot be stopped in time.
     const isSlow = hasScript && (definition === quoinWithPieces || sizeBytes > LIMITS.maxWholeValueBytes);
-    const queued = {
+    const queued: QueuedCommand = {
       bucketId,
       definition,
       args,
@@ -81,7 +81,7 @@ export class ScriptQueue {
       upkeep: this.#upkeep.take(),
       sizeBytes,
       hasScript,
-      isSlow,
+      tier: isSlow ? 'slow' : 'quick',
     };
     if (this.#evictions !== undefined) this.#evictions.push(queued);
     else if (request !== undefined && this.sizeBytes + sizeBytes > LIMITS.maxDelayedBytes)
@@ -117,10 +117,11 @@ export class ScriptQueue {
       for (const queued of this.remove()) this.#reject({ queued, reason: 'not-leader' });
       return nothing;
     }
-    const { isSlow } = commands[0]!;
+    const { tier } = commands[0]!;
     if (!this.#replica.isLogApplied) return nothing;
-    if (isSlow && !host.busy.announce(this.#replica, host.scriptWatch.longestRunMs)) return nothing;
-    const trial = new EntryTrial(machine, host.scriptWatch, timeMs, isSlow);
+    if (tier !== 'quick' && !host.busy.announce(this.#replica, host.scriptWatch.longestRunMs(tier)))
+      return nothing;
+    const trial = new EntryTrial(machine, host.scriptWatch, timeMs, tier);
     trial.run(commands);
     this.remove(trial.count);
     const admitted = this.#admit(trial.logged, trial.rejected);
@@ -129,15 +130,15 @@ export class ScriptQueue {
     return { commands: admitted, guardVersion: machine.lastChange.version };
   }
 
-  /** Returns as many commands as one entry can hold. A slow script is alone in its entry. */
+  /** Returns as many commands as one entry can hold. An announced script is alone in its entry. */
   #peek(): QueuedCommand[] {
     let [count, sizeBytes] = [0, 0];
     for (const command of this.#commands) {
-      if (count > 0 && command.isSlow) break;
+      const isAlone = command.tier !== 'quick';
+      if (count > 0 && isAlone) break;
       count++;
       sizeBytes += command.sizeBytes;
-      if (command.isSlow || sizeBytes >= LIMITS.maxEntryBytes || count === LIMITS.maxCommandsPerEntry - 1)
-        break;
+      if (isAlone || sizeBytes >= LIMITS.maxEntryBytes || count === LIMITS.maxCommandsPerEntry - 1) break;
     }
     return this.#commands.slice(0, count);
   }

@@ -14,7 +14,7 @@ export function readWithScript(
 ): Reply | typeof CLOCK_BEHIND {
   const hash = hashOfCall(args);
   if (watch.isBlocked(hash)) return scriptEnded('it has stalled this node within the last minute');
-  const deadline = watch.createDeadline(false);
+  const deadline = watch.createDeadline('quick');
   let reply: Reply | typeof CLOCK_BEHIND = CLOCK_BEHIND;
   machine.scripts.timeLimit = deadline;
   try {

@@ -43,6 +43,8 @@ interface PendingEffect {
 export interface OverlayHost {
   /** Is called for each access with the bytes that it handles, and may end the trial by throwing. */
   meter(bytes: number): void;
+  /** Is called when a record is fetched from the stored engine, and when a key is first written. */
+  countRecord(): void;
   /** Is called with the number of bytes by which the effects of the running command have grown or shrunk. */
   noteEffectBytes(bytes: number): void;
 }
@@ -116,7 +118,9 @@ export class OverlayEngine implements Engine {
     }
     this.#recent.set(name, record);
     this.#recentBytes += RECENT_RECORD_BYTES + name.length + (record?.value.length ?? 0);
-    if (record !== undefined && this.#stored.access?.tracking === true) this.#used.set(name, token);
+    if (record === undefined) return undefined;
+    this.#host.countRecord();
+    if (this.#stored.access?.tracking === true) this.#used.set(name, token);
     return record;
   }
 
@@ -166,6 +170,7 @@ export class OverlayEngine implements Engine {
     const record = this.#readReplaced(token, key, name);
     written = { token, name, isStored: record !== undefined, record };
     this.#written.set(name, written);
+    this.#host.countRecord();
     this.#scanOrder?.add(toSortKey(token, name));
     return written;
   }

@@ -59,6 +59,7 @@ export interface TrialBase extends Pick<OpenBucketsHost, 'group' | 'slots' | 'is
 
 export interface TrialLimits {
   readonly timeLimit: TimeLimit;
+  readonly countRecord: OverlayHost['countRecord'];
   /** Returns whether the script with this SHA-1 must not run. */
   readonly isBlocked: (hash: string) => boolean;
 }
@@ -74,6 +75,7 @@ export interface Evaluation {
 }
 
 export class Trial implements OverlayHost {
+  readonly countRecord: () => void;
   readonly #base: TrialBase;
   readonly #timeLimit: TimeLimit;
   readonly #overlays = new Map<number, OverlayEngine>();
@@ -84,7 +86,8 @@ export class Trial implements OverlayHost {
   #bytesUntilCheck = BYTES_PER_CHECK;
   #effectBytes = 0;
 
-  constructor(base: TrialBase, { timeLimit, isBlocked }: TrialLimits) {
+  constructor(base: TrialBase, { timeLimit, countRecord, isBlocked }: TrialLimits) {
+    this.countRecord = countRecord;
     this.#base = base;
     this.#timeLimit = timeLimit;
     this.#removals = new TrialRemovals(base.removed);

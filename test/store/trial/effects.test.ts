@@ -1,7 +1,8 @@
 /** A trial changes nothing, and applying its effects equals running its commands: in replies, records, metadata and what watchers get. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { changeLimits } from '../../../sim/limits.js';
 import { RealWatchdog } from '../../../src/env/real/watchdog.js';
-import { asLogged, type QueuedCommand } from '../../../src/replication/log/entry-trial.js';
+import { asLogged, type EntryTrial, type QueuedCommand } from '../../../src/replication/log/entry-trial.js';
 import { checkArity } from '../../../src/store/arguments.js';
 import { encodeTick } from '../../../src/store/batch.js';
 import { quoinEffects, TRIAL_OUTDATED } from '../../../src/store/commands/quoin-effects.js';
@@ -11,6 +12,7 @@ import { encodeReply } from '../../../src/store/reply-codec.js';
 import { encodeTransaction } from '../../../src/store/transaction.js';
 import { createMakers, FAMILIES } from '../../levels/makers.js';
 import { effort } from '../../support/effort.js';
+import { TIMELESS } from '../../support/manual-env.js';
 import { bytes, command, plain, type Word } from '../../support/test-machine.js';
 import { evalWords, TrialMachine } from '../../support/trial-machine.js';
 import { PLACES } from '../differential/geo.js';
@@ -179,11 +181,30 @@ describe('a script that does not end', () => {
   test('is first marked as slow, and then fails without effects; its session remembers that', () => {
     const test = new TrialMachine({ watchdog: new RealWatchdog(), timeoutMs: 100 });
     const endless = test.queue(ENDLESS);
-    expect([test.try([endless]).count, endless.isSlow]).toEqual([0, true]);
-    const [, reply] = test.apply(test.encode(test.try([endless], true).logged));
+    expect([test.try([endless]).count, endless.tier]).toEqual([0, 'slow']);
+    const [, reply] = test.apply(test.encode(test.try([endless], 'slow').logged));
     expect(plain(reply!)).toMatch(/ended because it runs too long; it has changed nothing/);
     expect(test.run('exists', 'k')).toBe(0);
-    expect(test.apply(test.encode(test.try([endless], true).logged))[1]).toEqual(reply);
+    expect(test.apply(test.encode(test.try([endless], 'slow').logged))[1]).toEqual(reply);
+  });
+
+  test.each([
+    ['the timeout while it stays on a few keys', "redis.call('incr', 'k' .. i % 100)", 'slow', 1000],
+    ['six times as long when it writes ever more keys', "redis.call('set', 'k' .. i, 1)", 'large', 6000],
+  ])('gets %s', (_name, step, tier, limitMs) => {
+    onTestFinished(changeLimits({ largeScriptRecords: 500 }));
+    let nowMs = 0;
+    const watchdog = { ...TIMELESS, nowMs: () => ++nowMs };
+    const test = new TrialMachine({ watchdog, timeoutMs: 1000 });
+    const endless = test.queue(evalWords(`for i = 1, 1 / 0 do ${step} end`, 'k'));
+    let trial: EntryTrial;
+    do {
+      nowMs = 0;
+      trial = test.try([endless], endless.tier);
+    } while (trial.count === 0);
+    expect([endless.tier, 100 * Math.round(nowMs / 100)]).toEqual([tier, limitMs]);
+    expect(plain(test.apply(test.encode(trial.logged))[1]!)).toMatch(/it runs too long; it has changed nothing/);
+    expect(test.run('dbsize')).toBe(0);
   });
 
   test('is ended by the watchdog when a defect keeps it from checking the time, and rejected afterwards', () => {

@@ -61,7 +61,7 @@ function observe(engine: Engine, from: number, to: number, limit: number): unkno
   };
 }
 
-const IDLE_HOST = { meter: () => {}, noteEffectBytes: () => {} };
+const IDLE_HOST = { meter: () => {}, countRecord: () => {}, noteEffectBytes: () => {} };
 
 test('reads, ranks, walks, scans and counts merge the writes of an overlay with what is stored', () => {
   const number = fc.nat(KEY_COUNT);
