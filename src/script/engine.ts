@@ -11,7 +11,7 @@ import { addBit } from './library/bit.js';
 import { createJson, DEFAULT_JSON } from './library/json.js';
 import { addMath, RandomNumbers } from './library/math.js';
 import { addMessagePack } from './library/message-pack.js';
-import { addRedis, type Present, type ScriptHost } from './library/redis.js';
+import { addRedis, type HostCommand, type Present, type ScriptHost } from './library/redis.js';
 import { addString } from './library/string.js';
 import { addStruct } from './library/struct.js';
 import { addTable } from './library/table.js';
@@ -43,6 +43,39 @@ export class ScriptFailure extends Error {}
 /** Carries an error of the host past the handlers of the engine, which would take it for a failure of the script. */
 class HostError extends Error {}
 
+function toHostError(error: unknown): Error {
+  return error instanceof ScriptEnded ? error : new HostError('the host has failed', { cause: error });
+}
+
+/** Calls the host only with enough stack left, and marks its errors. */
+class GuardedHost implements ScriptHost {
+  readonly #host: ScriptHost;
+  readonly #machine: Machine;
+
+  constructor(host: ScriptHost, machine: Machine) {
+    this.#host = host;
+    this.#machine = machine;
+  }
+
+  call(command: HostCommand, protocol: 2 | 3): LuaValue {
+    this.#machine.probeStack();
+    try {
+      return this.#host.call(command, protocol);
+    } catch (error) {
+      throw toHostError(error);
+    }
+  }
+
+  allows(command: HostCommand): boolean | undefined {
+    this.#machine.probeStack();
+    try {
+      return this.#host.allows(command);
+    } catch (error) {
+      throw toHostError(error);
+    }
+  }
+}
+
 export class ScriptEngine {
   readonly #machine = new Machine();
   readonly #random = new RandomNumbers();
@@ -51,6 +84,8 @@ export class ScriptEngine {
   readonly #jsonLibrary: LuaTable;
   readonly #present: Present = { host: undefined, protocol: 2 };
   readonly #compiled = new Map<string, CompiledChunk>();
+  /** The newest entry of `#compiled`. Calls of one script mostly come in a row. */
+  #latest: { readonly hash: string; readonly level: number; readonly compiled: CompiledChunk } | undefined;
 
   constructor() {
     const machine = this.#machine;
@@ -89,8 +124,10 @@ export class ScriptEngine {
 
   /** Compiles a script, or takes it from the latest ones. Throws `LuaSyntaxError`. */
   prepare(hash: string, source: Buffer, level: number): CompiledChunk {
+    if (this.#latest?.hash === hash && this.#latest.level === level) return this.#latest.compiled;
     const key = hash + level;
     const compiled = this.#compiled.get(key) ?? this.#compile(source, level);
+    this.#latest = { hash, level, compiled };
     this.#compiled.delete(key);
     this.#compiled.set(key, compiled);
     const [oldest] = this.#compiled.keys();
@@ -128,7 +165,7 @@ export class ScriptEngine {
     resetParser();
     this.#random.seed(call.seed);
     Object.assign(this.#json, DEFAULT_JSON);
-    this.#present.host = this.#guard(call.host);
+    this.#present.host = new GuardedHost(call.host, machine);
     this.#present.protocol = 2;
     try {
       globals.set('cjson', call.level >= 2 ? this.#jsonLibrary : this.#oldJsonLibrary);
@@ -145,21 +182,6 @@ export class ScriptEngine {
       globals.set('KEYS', false);
       globals.set('ARGV', false);
     }
-  }
-
-  #guard(host: ScriptHost): ScriptHost {
-    const guarded = <Result>(call: () => Result): Result => {
-      this.#machine.probeStack();
-      try {
-        return call();
-      } catch (error) {
-        throw error instanceof ScriptEnded ? error : new HostError('the host has failed', { cause: error });
-      }
-    };
-    return {
-      call: (words, protocol) => guarded(() => host.call(words, protocol)),
-      allows: (words) => guarded(() => host.allows(words)),
-    };
   }
 
   #callMain(main: LuaFunction, hash: string): LuaValue {

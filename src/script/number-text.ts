@@ -87,8 +87,11 @@ export function unusualText(value: number): string | undefined {
 
 /** `%.{precision}g` of any number. */
 export function numberText(value: number, precision: number): string {
-  if (Number.isInteger(value) && Math.abs(value) < 10 ** Math.min(precision, 15))
-    return Object.is(value, -0) ? '-0' : String(value);
+  if (Object.is(value, -0)) return '-0';
+  if (Number.isSafeInteger(value)) {
+    const digits = String(value);
+    if (digits.length <= precision) return digits;
+  }
   const unusual = unusualText(value);
   if (unusual !== undefined) return unusual;
   return value < 0 ? `-${general(-value, precision)}` : general(value, precision);

@@ -7,12 +7,18 @@ import { LuaTable } from '../table.js';
 import { LuaError, type LuaFunction, type LuaValue, NOTHING } from '../values.js';
 import { fill, numberOf, textOf } from './arguments.js';
 
+export interface HostCommand {
+  /** The name is in lower case. */
+  readonly name: string;
+  readonly args: readonly Buffer[];
+}
+
 /** The commands that a script can call. */
 export interface ScriptHost {
   /** Carries out a command; an error is a table with the field `err`. */
-  call(words: readonly Buffer[], protocol: 2 | 3): LuaValue;
+  call(command: HostCommand, protocol: 2 | 3): LuaValue;
   /** May the script's user run it? Undefined: there is no such command. */
-  allows(words: readonly Buffer[]): boolean | undefined;
+  allows(command: HostCommand): boolean | undefined;
 }
 
 /** The script that runs. */
@@ -34,22 +40,24 @@ function errorTable(message: string): LuaTable {
 }
 
 export function addRedis(machine: Machine, present: Present): void {
-  const wordsOf = (args: readonly LuaValue[]): readonly Buffer[] | string => {
-    if (args.length === 0) return 'ERR Please specify at least one argument for this redis lib call';
-    const words: Buffer[] = [];
-    for (const value of args) {
+  /** Returns the text of an error when the values are no command. */
+  const toCommand = (values: readonly LuaValue[]): HostCommand | string => {
+    let name: string | undefined;
+    const args: Buffer[] = [];
+    for (const value of values) {
       const text = typeof value === 'number' ? numberText(value, DIGITS_OF_ARGUMENTS) : value;
       if (typeof text !== 'string') return 'ERR Lua redis lib command arguments must be strings or integers';
       machine.spendBytes(text.length + 64);
-      words.push(encodeLatin1(text));
+      if (name === undefined) name = text.toLowerCase();
+      else args.push(encodeLatin1(text));
     }
-    return words;
+    return name === undefined ? 'ERR Please specify at least one argument for this redis lib call' : { name, args };
   };
   const run = (args: readonly LuaValue[]): LuaValue => {
     machine.spend(STEPS_OF_CALL);
-    const words = wordsOf(args);
-    if (typeof words === 'string') return errorTable(words);
-    const reply = present.host?.call(words, present.protocol);
+    const command = toCommand(args);
+    if (typeof command === 'string') return errorTable(command);
+    const reply = present.host?.call(command, present.protocol);
     machine.checkTime();
     return reply;
   };
@@ -65,9 +73,9 @@ export function addRedis(machine: Machine, present: Present): void {
   };
   const redis = fill(new LuaTable(), {
     acl_check_cmd: (...args) => {
-      const words = wordsOf(args);
-      if (typeof words === 'string') throw machine.error(words.slice(4));
-      const allowed = present.host?.allows(words);
+      const command = toCommand(args);
+      if (typeof command === 'string') throw machine.error(command.slice(4));
+      const allowed = present.host?.allows(command);
       if (allowed === undefined) throw machine.error('ERR Invalid command passed to redis.acl_check_cmd()');
       return allowed;
     },

@@ -7,7 +7,7 @@
 import { type KeyPlaces, SPREAD } from '../../base/key-places.js';
 import { levelOf } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
-import type { ScriptHost } from '../../script/library/redis.js';
+import type { HostCommand, ScriptHost } from '../../script/library/redis.js';
 import type { LuaValue } from '../../script/values.js';
 import { checkArity } from '../arguments.js';
 import { deriveSeed } from '../collections/picks.js';
@@ -109,23 +109,22 @@ export class ScriptRun implements ScriptHost {
     };
   }
 
-  call(words: readonly Buffer[], protocol: 2 | 3): LuaValue {
-    return luaValueOf(this.#reply(words), protocol, this.#level, this.#spend);
+  call({ name, args }: HostCommand, protocol: 2 | 3): LuaValue {
+    return luaValueOf(this.#reply(name, args), protocol, this.#level, this.#spend);
   }
 
-  #reply([name, ...args]: readonly Buffer[]): Reply {
-    const lowerCase = name!.toString('latin1').toLowerCase();
-    const definition = this.#commandNamed(lowerCase);
-    this.tooEarly = definition === undefined ? commandByName(lowerCase) : undefined;
+  #reply(name: string, args: readonly Buffer[]): Reply {
+    const definition = this.#commandNamed(name);
+    this.tooEarly = definition === undefined ? commandByName(name) : undefined;
     const tooLarge = this.#limits && checkArgumentSizes(args, this.#limits);
     if (tooLarge !== undefined) return tooLarge;
-    if (this.#level >= 2 && INSPECTING_COMMANDS.has(lowerCase)) return this.#inspect(lowerCase, args);
-    const isOwn = OWN_COMMANDS.has(lowerCase);
+    if (this.#level >= 2 && INSPECTING_COMMANDS.has(name)) return this.#inspect(name, args);
+    const isOwn = OWN_COMMANDS.has(name);
     if (!isOwn && (definition === undefined || definition.internal === true))
-      return failure(CONNECTION_COMMANDS.test(lowerCase) ? NOT_ALLOWED : UNKNOWN);
-    const denial = this.#rights.denial(lowerCase, definition, args);
+      return failure(CONNECTION_COMMANDS.test(name) ? NOT_ALLOWED : UNKNOWN);
+    const denial = this.#rights.denial(name, definition, args);
     if (denial !== undefined) return failure(DENIALS[denial]);
-    return definition === undefined ? this.#ownReply(lowerCase, args) : this.#run(definition, args);
+    return definition === undefined ? this.#ownReply(name, args) : this.#run(definition, args);
   }
 
   #inspect(name: string, args: readonly Buffer[]): Reply {
@@ -156,8 +155,8 @@ export class ScriptRun implements ScriptHost {
   }
 
   /** A command of a higher level is unknown, as it is on replicas of an older release: the script could store any other error. */
-  #commandNamed(lowerCase: string): CommandDefinition | undefined {
-    const definition = commandByName(lowerCase);
+  #commandNamed(name: string): CommandDefinition | undefined {
+    const definition = commandByName(name);
     return definition !== undefined && levelOf(definition) <= levelOf(this.#context) ? definition : undefined;
   }
 
@@ -216,13 +215,12 @@ export class ScriptRun implements ScriptHost {
     }
   }
 
-  allows([name, ...args]: readonly Buffer[]): boolean | undefined {
-    const lowerCase = name!.toString('latin1').toLowerCase();
-    const definition = this.#commandNamed(lowerCase);
-    if (this.#level >= 2 && INSPECTING_COMMANDS.has(lowerCase))
-      return this.#inspectionDenial(lowerCase, args) === undefined;
-    if (definition === undefined && !CONNECTION_COMMANDS.test(lowerCase)) return undefined;
-    return this.#rights.denial(lowerCase, definition, args) === undefined;
+  allows({ name, args }: HostCommand): boolean | undefined {
+    const definition = this.#commandNamed(name);
+    if (this.#level >= 2 && INSPECTING_COMMANDS.has(name))
+      return this.#inspectionDenial(name, args) === undefined;
+    if (definition === undefined && !CONNECTION_COMMANDS.test(name)) return undefined;
+    return this.#rights.denial(name, definition, args) === undefined;
   }
 }
 

@@ -10,7 +10,6 @@ import { type ScriptCall as EngineCall, ScriptEngine, ScriptFailure } from '../.
 import type { ScriptHost } from '../../script/library/redis.js';
 import { type Budget, FULL_BUDGET, MAX_STEPS, ScriptEnded, type TimeLimit } from '../../script/meter.js';
 import { LuaSyntaxError } from '../../script/parse.js';
-import { isWord } from '../arguments.js';
 import type { CommandDefinition, ExecutionContext } from '../command.js';
 import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
 import { levelTooLow } from '../command-levels.js';
@@ -224,9 +223,9 @@ const PROBE_BUDGET = { steps: MAX_STEPS, work: 10 * MAX_STEPS };
 
 /** Ends a script at its first command with keys. */
 const FIRST_KEY: ScriptHost = {
-  call([name, ...args]) {
-    if (isWord(name!, 'MEMORY') && args[1] !== undefined) throw new FirstKeyFound(args[1]);
-    const definition = commandByName(name!.toString('latin1').toLowerCase());
+  call({ name, args }) {
+    if (name === 'memory' && args[1] !== undefined) throw new FirstKeyFound(args[1]);
+    const definition = commandByName(name);
     const shape = definition && shapeOf(definition, args);
     if (shape === undefined || definition?.scope !== 'keys' || keyCount(shape, args.length) === 0)
       return false;

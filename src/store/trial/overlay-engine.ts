@@ -31,12 +31,10 @@ interface WrittenKey {
   readonly isStored: boolean;
   /** Undefined when the key has been removed. */
   record: EngineRecord | undefined;
-}
-
-/** What the running command has done to a key. */
-interface PendingEffect {
+  /** Whether the running command has changed the key. The fields below are valid only then. */
+  isPending: boolean;
   /** The size of the key's value before the command, or undefined when it had none. */
-  readonly bytesBefore: number | undefined;
+  bytesBefore: number | undefined;
   change: Effect['change'];
 }
 
@@ -74,7 +72,8 @@ export class OverlayEngine implements Engine {
   /** The written keys in the order of a scan. The first scan builds it. */
   #scanOrder: SortedKeys | undefined;
   readonly #addedBySlot = new Map<number, number>();
-  #pending = new Map<WrittenKey, PendingEffect>();
+  /** The keys that the running command has changed, in the order of their first changes. */
+  #pending: WrittenKey[] = [];
   /** The stored keys that were read, in engines that track their use. */
   readonly #used = new Map<string, number>();
   /** Stored records that were read lately, and keys without one. Scripts read the same keys again and again, and then write them. */
@@ -149,8 +148,7 @@ export class OverlayEngine implements Engine {
     const wasPresent = written.record !== undefined;
     const isPresent = record !== undefined;
     const valueBytes = written.record?.value.length;
-    const isFirstWrite = !this.#pending.has(written);
-    if (isFirstWrite) this.#pending.set(written, { bytesBefore: valueBytes, change: undefined });
+    const isFirstWrite = this.#markPending(written);
     written.record = record;
     if (wasPresent !== isPresent) {
       const slot = slotOfToken(token);
@@ -163,12 +161,22 @@ export class OverlayEngine implements Engine {
     return wasPresent;
   }
 
+  /** Returns whether this is the running command's first change of the key. */
+  #markPending(written: WrittenKey): boolean {
+    if (written.isPending) return false;
+    written.isPending = true;
+    written.bytesBefore = written.record?.value.length;
+    written.change = undefined;
+    this.#pending.push(written);
+    return true;
+  }
+
   #beginWrite(token: number, key: Buffer): WrittenKey {
     const name = key.toString('latin1');
     let written = this.#written.get(name);
     if (written !== undefined) return written;
     const record = this.#readReplaced(token, key, name);
-    written = { token, name, isStored: record !== undefined, record };
+    written = { token, name, isStored: record !== undefined, record, isPending: false, bytesBefore: undefined, change: undefined };
     this.#written.set(name, written);
     this.#host.countRecord();
     this.#scanOrder?.add(toSortKey(token, name));
@@ -222,19 +230,15 @@ export class OverlayEngine implements Engine {
   /** Records the event that watchers get for a key. A removal is announced before it happens. */
   noteChange({ token, key, type, commandId }: Change): void {
     const written = this.#beginWrite(token, key);
-    const pending = this.#pending.get(written);
-    if (pending !== undefined) pending.change = { type, commandId };
-    else {
-      const bytesBefore = written.record?.value.length;
-      this.#pending.set(written, { bytesBefore, change: { type, commandId } });
-      this.#host.noteEffectBytes(EFFECT_BYTES + key.length + (bytesBefore ?? 0));
-    }
+    const isFirstChange = this.#markPending(written);
+    written.change = { type, commandId };
+    if (isFirstChange) this.#host.noteEffectBytes(EFFECT_BYTES + key.length + (written.bytesBefore ?? 0));
   }
 
   /** Returns the final state of each key that the running command has changed, and begins the next command. */
   takeEffects(): Effect[] {
     const effects: Effect[] = [];
-    for (const [{ name, record }, { bytesBefore, change }] of this.#pending)
+    for (const { name, record, bytesBefore, change } of this.#pending)
       if (record !== undefined || bytesBefore !== undefined || change !== undefined)
         effects.push({ key: encodeLatin1(name), record, change });
     this.discardEffects();
@@ -243,7 +247,9 @@ export class OverlayEngine implements Engine {
 
   /** Begins the next command. What the last one has written stays visible. */
   discardEffects(): void {
-    if (this.#pending.size > 0) this.#pending = new Map();
+    if (this.#pending.length === 0) return;
+    for (const written of this.#pending) written.isPending = false;
+    this.#pending = [];
   }
 
   /** Returns by how much the running command makes the memory of the stored engine grow. */
@@ -252,7 +258,7 @@ export class OverlayEngine implements Engine {
     const size = (name: string, valueBytes: number | undefined): number =>
       valueBytes === undefined ? 0 : (access?.recordBytes(name.length + valueBytes) ?? 0);
     let growthBytes = 0;
-    for (const [{ name, record }, { bytesBefore }] of this.#pending)
+    for (const { name, record, bytesBefore } of this.#pending)
       growthBytes += size(name, record?.value.length) - size(name, bytesBefore);
     return growthBytes;
   }
