@@ -83,11 +83,21 @@ export class SortedSet {
   /** Stores these members under a key, whatever that has. Returns how many there are. */
   static store(keyspace: KeySpace, key: Buffer, members: readonly ScoredMember[]): number {
     const set = new SortedSet(replaceCollection(keyspace, key, 'zset'));
-    set.addMany(members.length, () => {
-      for (const { member, score } of members) set.set(member, score);
-    });
+    set.addMany(members.length, () => set.#fill(members));
     set.save();
     return set.size;
+  }
+
+  /** Adds members to an empty set. Only they can be in it, so nothing has to be looked up in the store. */
+  #fill(members: readonly ScoredMember[]): void {
+    // A script at level 1 pays for those lookups, and all replicas must agree on its cost.
+    const { isMetered } = this.#collection.elements;
+    const scores = new Map<string, number>();
+    for (const { member, score } of members) {
+      const name = member.toString('latin1');
+      this.replace(member, isMetered ? this.scoreOf(member) : scores.get(name), score);
+      scores.set(name, score);
+    }
   }
 
   private constructor(collection: Collection) {

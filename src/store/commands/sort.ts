@@ -138,6 +138,8 @@ class Patterns {
 /** A missing or empty weight is 0, and spaces before a number do not matter. */
 function scoreIn(weight: Buffer | null): number {
   if (weight === null) return 0;
+  const integer = parseInteger(weight);
+  if (typeof integer === 'number') return integer;
   const zero = weight.indexOf(0);
   const text = weight.toString('latin1', 0, zero < 0 ? undefined : zero);
   const score = text === '' ? 0 : parseScore(Buffer.from(text.replace(/^[\t-\r ]+/, ''), 'latin1'));
