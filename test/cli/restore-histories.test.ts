@@ -195,30 +195,33 @@ const CHANGE = `local key = KEYS[1]
   redis.call('LPOP', key .. ':list', 2)
   return redis.call('HDEL', key .. ':hash', 1)`;
 
-test.each(['a backup', 'an archive'])('%s restores the keys and collections that scripts wrote', async (kind) => {
-  const cluster = startCluster(kind);
-  const source = describeBucket(0, { name: 'source', replication: 'raft', keys: 'together' });
-  const store = new TrialMachine({ buckets: [source] });
-  const evaluate = (...call: Parameters<typeof evalWords>): void => {
-    const { logged } = store.try([store.queue(evalWords(...call))]);
-    expect(store.apply(store.encode(logged))[1]).toBe(1);
-  };
-  evaluate(FILL, 'small', 3);
-  evaluate(FILL, 'large', 300);
-  const isArchive = kind === 'an archive';
-  const before = readEverything((...words) => store.run(...words));
-  const writer = new BackupWriter(store, source, isArchive);
-  // A backup must leave these changes out, and an archive must have them.
-  evaluate(CHANGE, 'small');
-  evaluate(CHANGE, 'large');
-  evaluate(FILL, 'later', 30);
-  store.nowMs++;
-  if (isArchive) writer.markMoment();
-  await restore(cluster, writer.save(folder), { atMs: isArchive ? store.nowMs : undefined });
-  const restored = readEverything(bindBucket(cluster, 'target'));
-  expect(restored).toEqual(isArchive ? readEverything((...words) => store.run(...words)) : before);
-  expect(cluster.run('target', 'dbsize')).toBe(isArchive ? 16 : 12);
-});
+test.each(['a backup', 'an archive'])(
+  '%s restores the keys and collections that scripts wrote',
+  async (kind) => {
+    const cluster = startCluster(kind);
+    const source = describeBucket(0, { name: 'source', replication: 'raft', keys: 'together' });
+    const store = new TrialMachine({ buckets: [source] });
+    const evaluate = (...call: Parameters<typeof evalWords>): void => {
+      const { logged } = store.try([store.queue(evalWords(...call))]);
+      expect(store.apply(store.encode(logged))[1]).toBe(1);
+    };
+    evaluate(FILL, 'small', 3);
+    evaluate(FILL, 'large', 300);
+    const isArchive = kind === 'an archive';
+    const before = readEverything((...words) => store.run(...words));
+    const writer = new BackupWriter(store, source, isArchive);
+    // A backup must leave these changes out, and an archive must have them.
+    evaluate(CHANGE, 'small');
+    evaluate(CHANGE, 'large');
+    evaluate(FILL, 'later', 30);
+    store.nowMs++;
+    if (isArchive) writer.markMoment();
+    await restore(cluster, writer.save(folder), { atMs: isArchive ? store.nowMs : undefined });
+    const restored = readEverything(bindBucket(cluster, 'target'));
+    expect(restored).toEqual(isArchive ? readEverything((...words) => store.run(...words)) : before);
+    expect(cluster.run('target', 'dbsize')).toBe(isArchive ? 16 : 12);
+  },
+);
 
 test('a new bucket gets every field of the policy, and an existing one is compared with it', () => {
   const random = new SeededRandom('policies');

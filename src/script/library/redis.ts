@@ -51,7 +51,9 @@ export function addRedis(machine: Machine, present: Present): void {
       if (name === undefined) name = text.toLowerCase();
       else args.push(encodeLatin1(text));
     }
-    return name === undefined ? 'ERR Please specify at least one argument for this redis lib call' : { name, args };
+    return name === undefined
+      ? 'ERR Please specify at least one argument for this redis lib call'
+      : { name, args };
   };
   const run = (args: readonly LuaValue[]): LuaValue => {
     machine.spend(STEPS_OF_CALL);

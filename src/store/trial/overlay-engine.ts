@@ -176,7 +176,15 @@ export class OverlayEngine implements Engine {
     let written = this.#written.get(name);
     if (written !== undefined) return written;
     const record = this.#readReplaced(token, key, name);
-    written = { token, name, isStored: record !== undefined, record, isPending: false, bytesBefore: undefined, change: undefined };
+    written = {
+      token,
+      name,
+      isStored: record !== undefined,
+      record,
+      isPending: false,
+      bytesBefore: undefined,
+      change: undefined,
+    };
     this.#written.set(name, written);
     this.#host.countRecord();
     this.#scanOrder?.add(toSortKey(token, name));

@@ -203,7 +203,9 @@ describe('a script that does not end', () => {
       trial = test.try([endless], endless.tier);
     } while (trial.count === 0);
     expect([endless.tier, 100 * Math.round(nowMs / 100)]).toEqual([tier, limitMs]);
-    expect(plain(test.apply(test.encode(trial.logged))[1]!)).toMatch(/it runs too long; it has changed nothing/);
+    expect(plain(test.apply(test.encode(trial.logged))[1]!)).toMatch(
+      /it runs too long; it has changed nothing/,
+    );
     expect(test.run('dbsize')).toBe(0);
   });
 
