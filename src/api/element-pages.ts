@@ -6,6 +6,7 @@
  */
 import { QuoinError } from '../base/errors.js';
 import type { PlainReply } from '../base/plain-reply.js';
+import { hash32 } from '../base/slots.js';
 
 export const COLLECTION_TYPES = ['hash', 'list', 'set', 'zset', 'stream'] as const;
 
@@ -92,6 +93,15 @@ function parseIndex(cursor = '0'): number {
   return Number(cursor);
 }
 
+/** A scan gives an inline collection whole. Its cursor is the hash of the next member, so a page can end before any of them. */
+function cutScanned(page: ElementPage, limit: number): ElementPage {
+  if (page.elements.length <= limit) return page;
+  const hashes = page.elements.map(({ name }) => hash32(name)).sort((left, right) => left - right);
+  const next = hashes.find((hash) => hash > hashes[limit - 1]!);
+  if (next === undefined) return page;
+  return { elements: page.elements.filter(({ name }) => hash32(name) < next), cursor: String(next) };
+}
+
 /** A page may be short. Rejects with WRONG_TYPE when the key holds another type; a missing key has one empty page. */
 export async function readElementPage(run: ReadCommand, request: PageRequest): Promise<ElementPage> {
   const { type, key, cursor, limit, isReverse = false } = request;
@@ -103,7 +113,10 @@ export async function readElementPage(run: ReadCommand, request: PageRequest): P
     const [next, found] = toList(await read(parseIndex(cursor), 'COUNT', limit));
     const elements =
       type === 'hash' ? toElements(found) : toList(found).map((member) => ({ name: toBytes(member) }));
-    return { elements, cursor: String(next) === '0' ? undefined : toBytes(next).toString() };
+    return cutScanned(
+      { elements, cursor: String(next) === '0' ? undefined : toBytes(next).toString() },
+      limit,
+    );
   }
   if (type === 'stream') {
     const [start, end] = isReverse ? ['+', '-'] : ['-', '+'];

@@ -13,18 +13,18 @@ import { tableOfBucket } from '../engine/table-names.js';
 import { decodeGroupNote } from '../replication/group-note.js';
 import { groupOfLog } from '../replication/log/log-protocol.js';
 import { JOURNAL_LOG } from '../replication/quorum/journal.js';
-import { findCountedRange, isCounted } from '../store/collections/element-count.js';
+import { ELEMENTS, findCountedRange, isCounted } from '../store/collections/element-count.js';
 import { collectionOf, SECTION_AT } from '../store/collections/element-keys.js';
+import { InlineRecords } from '../store/collections/inline-records.js';
 import { ORDER } from '../store/collections/sorted-set.js';
-import { type CollectionType, headIn } from '../store/collections/stored-value.js';
+import { type CollectionType, headIn, type InlineHead } from '../store/collections/stored-value.js';
 import { createStateMachine } from '../store/state-machine.js';
 import type { BucketDescription } from '../store/types.js';
 
 interface Counted {
-  readonly key: string;
+  readonly key: Buffer;
   readonly type: CollectionType;
   readonly count: number;
-  readonly range: KeyRange;
   foundCount: number;
   /** Members in the order of a sorted set. */
   orderedCount: number;
@@ -74,20 +74,41 @@ function describeMiscount({ type, count, foundCount, orderedCount }: Counted): s
     : undefined;
 }
 
+function countInline(key: Buffer, { type, count, records }: InlineHead): Counted {
+  const inline = new InlineRecords(type, records);
+  return {
+    key,
+    type,
+    count,
+    foundCount: inline.countSection(ELEMENTS),
+    orderedCount: inline.countSection(ORDER),
+  };
+}
+
+function* report(bucket: BucketDescription, counted: Counted): Generator<string, void> {
+  const problem = describeMiscount(counted);
+  if (problem !== undefined)
+    yield `bucket ${bucket.name}: the ${counted.type} of key ${shownKey(counted.key)} ${problem}`;
+}
+
 function* compareBucket(store: ClosedStore, { bucket, slots }: HeldBucket): Generator<string, void> {
   const tables = [tableOfBucket(bucket), tableOfBucket({ id: elementsIdOf(bucket.id) })] as const;
   if (tables.some((table) => store.lacksRecords(table))) return;
   const readKeys = readBySlot(store.records(tables[0]));
   const readElements = readBySlot(store.records(tables[1]));
   for (const slot of [...slots].sort((left, right) => left - right)) {
-    const collections = new Map<string, Counted>();
+    const collections = new Map<string, Counted & { readonly range: KeyRange }>();
     for (const { key, value } of readKeys(slot)) {
       const head = headIn(value);
       if (head === undefined) continue;
+      if (head.id === undefined) {
+        yield* report(bucket, countInline(key, head));
+        continue;
+      }
       const { type, id, count } = head;
       const range = findCountedRange(head);
       collections.set(id.toString('latin1'), {
-        key: shownKey(key),
+        key: Buffer.from(key),
         type,
         count,
         range,
@@ -102,11 +123,7 @@ function* compareBucket(store: ClosedStore, { bucket, slots }: HeldBucket): Gene
       if (isCounted(counted.range, key)) counted.foundCount++;
       else if (key[SECTION_AT] === ORDER) counted.orderedCount++;
     }
-    for (const counted of collections.values()) {
-      const problem = describeMiscount(counted);
-      if (problem !== undefined)
-        yield `bucket ${bucket.name}: the ${counted.type} of key ${counted.key} ${problem}`;
-    }
+    for (const counted of collections.values()) yield* report(bucket, counted);
   }
 }
 

@@ -137,6 +137,7 @@ export class CommandRunner {
     const use = definition.peeks === true ? PEEKED : COUNTED;
     open.keyspace.prepare(this.version, this.logTimeMs, this.logTimeMs, reading, use);
     open.keyspace.commandId = definition.id;
+    open.keyspace.level = this.level;
     if (token !== NO_TOKEN) open.keyspace.noteToken(args[0]!, token);
     open.context.nowMs = this.logTimeMs;
     open.context.seed = this.level >= 2 ? deriveSeed(this.version, position) : this.version;

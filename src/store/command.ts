@@ -9,8 +9,8 @@
 import type { KeyPlaces } from '../base/key-places.js';
 import type { KeyRange } from '../base/key-range.js';
 import type { EngineRecord } from '../engine/types.js';
-import type { Elements } from './collections/collection.js';
 import type { CollectionSizes } from './collections/collection-sizes.js';
+import type { Elements } from './collections/elements.js';
 import type { EncodingLimits } from './collections/encoding-limits.js';
 import type { KeyShape } from './command-keys.js';
 import type { ErrorReply, Reply } from './reply.js';
@@ -67,6 +67,8 @@ export interface KeySpace {
   removeEachKey?(): void;
   /** The version for the command's writes. */
   readonly version: number;
+  /** The level of the command's entry, which decides how new collections are stored. Absent: the first. */
+  readonly level?: number;
   /** The command that runs, for clients that are told of changes. */
   commandId?: number;
   /** Where the keys live; absent: spread over all slots. */

@@ -15,6 +15,7 @@
  */
 import { type KeyPlaces, placesOf } from '../base/key-places.js';
 import type { KeyRange } from '../base/key-range.js';
+import { FIRST_LEVEL } from '../base/levels.js';
 import { firstTokenOfSlot, slotOfToken, TOKEN_END } from '../base/slots.js';
 import { LOST_VERSION, RecordDamaged, startOfLostRange } from '../engine/damage.js';
 import type { Engine, EngineRecord } from '../engine/types.js';
@@ -91,6 +92,7 @@ export class BucketKeySpace implements KeySpace {
   protected undo: UndoList | undefined;
 
   version = 0;
+  level = FIRST_LEVEL;
   commandId = 0;
   /** Version of the last command that has written or removed a record. */
   changedAt = 0;
@@ -262,7 +264,7 @@ export class BucketKeySpace implements KeySpace {
     this.#leaveElements(this.tokenOf(newKey), newKey);
     this.putStored(newKey, record.value, record.expiresAtMs);
     const head = headIn(record.value);
-    if (head !== undefined) this.openElements().renamed(slotOfToken(token), head.id, newKey);
+    if (head?.id !== undefined) this.openElements().renamed(slotOfToken(token), head.id, newKey);
   }
 
   /** Notes a change for clients that watch the bucket. A change that may still be undone is held back. */

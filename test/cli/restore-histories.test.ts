@@ -102,9 +102,13 @@ function toPolicy(bucket: BucketDescription): object {
 const LINEARIZABLE = ['raft', 'mencius', 'primary'];
 const SEEDS = Array.from({ length: effort(12) }, (_, seed) => seed);
 
-test.each(SEEDS)('a restored bucket reads as its source did: seed %i', async (seed) => {
+/** At level 2 small collections are inline. */
+const HISTORIES = [1, 2].flatMap((level) => SEEDS.map((seed) => [level, seed] as const));
+
+test.each(HISTORIES)('a restored bucket reads as its source did: level %i, seed %i', async (level, seed) => {
   const cluster = startCluster(`history ${seed}`);
   const { random, store } = cluster;
+  store.level = level;
   const source = cluster.createBucket(pickPolicy(random, 'source', LINEARIZABLE));
   const live = (bucket: string, writes: number): void => {
     for (let left = writes; left > 0; left--) {
@@ -245,6 +249,38 @@ function backUp(fill: (run: Run, store: TestMachine) => void): { cluster: Restor
   fill(bindBucket(cluster, 'source'), cluster.store);
   return { cluster, path: new BackupWriter(cluster.store, source, false).save(folder) };
 }
+
+function fillInline(run: Run, store: TestMachine): void {
+  store.level = 2;
+  run('hset', 'hash', 'c', 1, 'a', 2, 'b', 3);
+  run('pexpire', 'hash', 3_600_000);
+  run('rpush', 'list', 'b', 'a', 'b');
+  run('sadd', 'set', 'a', 'b');
+  run('zadd', 'zset', '-0', 'b', 'inf', 'a');
+}
+
+test('a cluster at level 1 restores inline collections as records', async () => {
+  const { cluster, path } = backUp(fillInline);
+  cluster.store.level = 1;
+  await restore(cluster, path, {});
+  expect(elementCount(cluster.store, cluster.buckets.get('target')!.id)).toBe(3 + 3 + 2 + 2 * 2);
+  const read = (run: Run): unknown[] => [
+    run('hmget', 'hash', 'a', 'b', 'c'),
+    run('pexpiretime', 'hash'),
+    run('lrange', 'list', 0, -1),
+    run('smembers', 'set'),
+    run('zrange', 'zset', 0, -1, 'WITHSCORES'),
+  ];
+  expect(read(bindBucket(cluster, 'target'))).toEqual(read(bindBucket(cluster, 'source')));
+});
+
+test('inline collections are refused for an eventual bucket before anything is written', async () => {
+  const { cluster, path } = backUp(fillInline);
+  cluster.createBucket({ name: 'target', replication: 'quorum' });
+  const { index } = cluster.store;
+  await expect(restore(cluster, path, {})).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+  expect(cluster.store.index).toBe(index);
+});
 
 test('an existing bucket keeps its policy, with a warning', async () => {
   const { cluster, path } = backUp((run) => run('set', 'key', 'value'));

@@ -138,6 +138,8 @@ const ALL_MAKERS: Makers = {
   ...GEO_MAKERS,
   ...WAITING_MAKERS,
 };
+/** From this level on small collections are inline. Below it all elements are records. */
+const INLINE_LEVEL = 2;
 /** Any keys can be used together. */
 const LIKE_ONE_REDIS = { ...bucketOf(0), slot: 5 };
 /** What concerns keys of any type. */
@@ -183,10 +185,15 @@ async function callRedis(name: string, words: readonly Word[]): Promise<RespValu
   return Array.isArray(replies) ? (replies as readonly RespValue[])[0]! : queued;
 }
 
-async function compareRun(seed: number, steps: number, commands = FIRST_LEVEL_COMMANDS): Promise<number> {
+async function compareRun(
+  seed: number,
+  steps: number,
+  commands = FIRST_LEVEL_COMMANDS,
+  level = FIRST_LEVEL,
+): Promise<number> {
   const pick = generator(seed);
   const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
-  machine.level = Math.max(...commands.map(levelOf));
+  machine.level = Math.max(level, ...commands.map(levelOf));
   await redis.client.call('FLUSHALL');
   machine.nowMs = Date.now();
   await fill(machine);
@@ -197,7 +204,9 @@ async function compareRun(seed: number, steps: number, commands = FIRST_LEVEL_CO
     if (FLUSHES.has(name) && pick(6) !== 0) continue;
     const words = ALL_MAKERS[name]!(pick);
     // Now and then one word too many or too few.
-    const mishap = SPARED.has(name) ? -1 : pick(60);
+    // Commands that have gained arguments at level 2 differ from Redis 7.0 in that.
+    const hasGainedArguments = level > FIRST_LEVEL && definition.firstLevelArity !== undefined;
+    const mishap = SPARED.has(name) || hasGainedArguments ? -1 : pick(60);
     if (mishap === 0) words.pop();
     else if (mishap === 1) words.push(one(pick, ['odd', '', Buffer.from([0, 13, 10])]));
     // Redis counts keys that were born expired until they are read.
@@ -244,6 +253,7 @@ describe('a real redis-server and the state machine', () => {
   ])('answer alike about %s', async (_type, makers) => {
     const commands = DATA_COMMANDS.filter(({ name }) => Object.hasOwn(makers, name) || GENERIC.has(name));
     for (const seed of [1, 2, 3]) expect(await compareRun(seed, 1500, commands)).toBeGreaterThan(1000);
+    expect(await compareRun(4, 1000, commands, INLINE_LEVEL)).toBe(1000);
   });
 
   test.each([
@@ -255,6 +265,28 @@ describe('a real redis-server and the state machine', () => {
   ])('answer alike about %s', async (_subject, makers, frequent, others) => {
     const commands = [...Object.keys(makers), ...frequent, ...others].map(command);
     for (let seed = 1; seed <= effort(1); seed++) expect(await compareRun(seed, 800, commands)).toBe(800);
+    expect(await compareRun(7, 400, commands, INLINE_LEVEL)).toBe(400);
+  });
+
+  test('keep the fields of a small hash in the same order, and scan it whole', async () => {
+    const pick = generator(5);
+    const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
+    machine.level = INLINE_LEVEL;
+    const compare = async (name: string, ...words: Word[]): Promise<void> =>
+      expect(fromOurs(machine.run(name, ...words)), name).toEqual(fromRedis(await callRedis(name, words)));
+    await redis.client.call('FLUSHALL');
+    for (let step = 0; step < 200; step++) {
+      const field = `field ${pick(30)}`;
+      if (pick(4) === 0) await compare('hdel', 'h', field);
+      else await compare('hset', 'h', field, 'v'.repeat(pick(20)));
+      await compare(one(pick, ['hgetall', 'hkeys', 'hvals']), 'h');
+    }
+    await compare('hscan', 'h', 0, 'COUNT', 1);
+    await compare('restore', 'from Quoin', 0, machine.run('dump', 'h') as Buffer);
+    await compare('restore', 'from Redis', 0, (await redis.client.call('DUMP', 'h')) as Buffer);
+    await compare('copy', 'h', 'copied');
+    await compare('rename', 'h', 'renamed');
+    for (const key of ['from Quoin', 'from Redis', 'copied', 'renamed']) await compare('hgetall', key);
   });
 
   test('answer alike when most of a collection is removed', async () => {
@@ -311,25 +343,29 @@ describe('a real redis-server and the state machine', () => {
     expect(estimate).toBe(name === 'ZADD' ? 2 * count : count);
   });
 
-  test('name the encodings of collections alike', async () => {
-    const machine = new TestMachine();
-    const many = Array.from({ length: 600 }, (_, number) => String(number));
-    await redis.client.call('FLUSHALL');
-    for (const words of [
-      ['HSET', 'small hash', 'f', 'v'],
-      ['HSET', 'large hash', ...many],
-      ['HSET', 'long value', 'f', 'v'.repeat(65)],
-      ['SADD', 'integers', '1', '2'],
-      ['SADD', 'words', '1', 'a'],
-      ['SADD', 'many integers', ...many],
-    ] as [string, string, ...string[]][]) {
-      const [name, ...rest] = words;
-      await redis.client.call(name, ...rest);
-      machine.run(name, ...rest);
-      const theirs = fromRedis(await redis.client.call('OBJECT', 'ENCODING', words[1]));
-      expect([words[1], fromOurs(machine.run('object', 'ENCODING', words[1]))]).toEqual([words[1], theirs]);
-    }
-  });
+  test.each([FIRST_LEVEL, INLINE_LEVEL])(
+    'name the encodings of collections alike at level %i',
+    async (level) => {
+      const machine = new TestMachine();
+      machine.level = level;
+      const many = Array.from({ length: 600 }, (_, number) => String(number));
+      await redis.client.call('FLUSHALL');
+      for (const words of [
+        ['HSET', 'small hash', 'f', 'v'],
+        ['HSET', 'large hash', ...many],
+        ['HSET', 'long value', 'f', 'v'.repeat(65)],
+        ['SADD', 'integers', '1', '2'],
+        ['SADD', 'words', '1', 'a'],
+        ['SADD', 'many integers', ...many],
+      ] as [string, string, ...string[]][]) {
+        const [name, ...rest] = words;
+        await redis.client.call(name, ...rest);
+        machine.run(name, ...rest);
+        const theirs = fromRedis(await redis.client.call('OBJECT', 'ENCODING', words[1]));
+        expect([words[1], fromOurs(machine.run('object', 'ENCODING', words[1]))]).toEqual([words[1], theirs]);
+      }
+    },
+  );
 
   test('answer bad words about bits alike', async () => {
     const machine = new TestMachine();

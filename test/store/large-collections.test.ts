@@ -33,23 +33,37 @@ function countWrites(store: TestMachine, words: Words): number {
 }
 
 describe('a command that removes most of a collection', () => {
-  const TRIMS: readonly (readonly [keyof typeof FILLS, Words])[] = [
-    ['l', ['ltrim', 'l', 0, 0]],
-    ['l', ['lpop', 'l', SIZE - 1]],
-    ['l', ['rpop', 'l', SIZE - 1]],
-    ['s', ['spop', 's', SIZE - 1]],
-    ['z', ['zremrangebyrank', 'z', 0, -2]],
-    ['z', ['zremrangebyscore', 'z', 1, 'inf']],
-    ['z', ['zpopmax', 'z', SIZE - 1]],
+  const listTrims = (kept: number): readonly (readonly [keyof typeof FILLS, Words])[] => [
+    ['l', ['ltrim', 'l', 0, kept - 1]],
+    ['l', ['lpop', 'l', SIZE - kept]],
+    ['l', ['rpop', 'l', SIZE - kept]],
+    ['s', ['spop', 's', SIZE - kept]],
+    ['z', ['zremrangebyrank', 'z', 0, -kept - 1]],
+    ['z', ['zremrangebyscore', 'z', kept, 'inf']],
+    ['z', ['zpopmax', 'z', SIZE - kept]],
   ];
+  const TRIMS = listTrims(1);
+  /** So many elements are not inline. */
+  const MANY = 100;
 
-  test.each(TRIMS)('writes only what stays, keeps the expiry, and leaks nothing: %s %j', (key, words) => {
+  test.each(listTrims(MANY))(
+    'writes only what stays, keeps the expiry, and leaks nothing: %s %j',
+    (key, words) => {
+      const store = createStore(FILLS[key], ['expire', key, 100]);
+      const recordCount = key === 'z' ? 2 * MANY : MANY;
+      expect(countWrites(store, words)).toBe(recordCount + 1);
+      expect([store.run('ttl', key), store.run('quoin.recount', key)]).toEqual([100, 0]);
+      removeLeftOvers(store);
+      expect(elementCount(store)).toBe(recordCount);
+    },
+  );
+
+  test.each(TRIMS)('leaves a small rest inline: %s %j', (key, words) => {
     const store = createStore(FILLS[key], ['expire', key, 100]);
-    const recordsPerElement = key === 'z' ? 2 : 1;
-    expect(countWrites(store, words)).toBe(recordsPerElement + 1);
+    expect(countWrites(store, words)).toBe(1);
     expect([store.run('ttl', key), store.run('quoin.recount', key)]).toEqual([100, 0]);
     removeLeftOvers(store);
-    expect(elementCount(store)).toBe(recordsPerElement);
+    expect(elementCount(store)).toBe(0);
   });
 
   test.each(TRIMS)('removes each element at level 1: %s %j', (key, words) => {
@@ -59,14 +73,17 @@ describe('a command that removes most of a collection', () => {
     expect(countWrites(store, words)).toBe((SIZE - 1) * (key === 'z' ? 2 : 1));
   });
 
-  test.each([SIZE - 10, SIZE, SIZE + 1])('SPOP of %i returns exactly the members that go', (count) => {
-    const store = createStore(FILLS.s);
-    const [popped, kept] = [store.run('spop', 's', count), store.run('smembers', 's')] as SetReply[];
-    expect(popped!.members).toHaveLength(Math.min(count, SIZE));
-    expect([...popped!.members, ...kept!.members].map(plain).sort()).toEqual(MEMBERS.toSorted());
-    removeLeftOvers(store);
-    expect(elementCount(store)).toBe(Math.max(0, SIZE - count));
-  });
+  test.each([SIZE - MANY, SIZE - 10, SIZE, SIZE + 1])(
+    'SPOP of %i returns exactly the members that go',
+    (count) => {
+      const store = createStore(FILLS.s);
+      const [popped, kept] = [store.run('spop', 's', count), store.run('smembers', 's')] as SetReply[];
+      expect(popped!.members).toHaveLength(Math.min(count, SIZE));
+      expect([...popped!.members, ...kept!.members].map(plain).sort()).toEqual(MEMBERS.toSorted());
+      removeLeftOvers(store);
+      expect(elementCount(store)).toBe(count === SIZE - MANY ? MANY : 0);
+    },
+  );
 
   test('does not trust the ranks of a collection that has lost elements', () => {
     const store = createStore(FILLS.l);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
 import { TOKEN_END } from '../../src/base/slots.js';
 import { findMiscount } from '../../src/store/collections/recount.js';
-import { headIn, storedHead } from '../../src/store/collections/stored-value.js';
+import { headIn, storedHead, storedInline } from '../../src/store/collections/stored-value.js';
 import { ErrorReply, type Reply } from '../../src/store/reply.js';
 import { encodeReply } from '../../src/store/reply-codec.js';
 import { effort } from '../support/effort.js';
@@ -26,8 +26,11 @@ function setCount(store: TestMachine, key: Word, count: number): void {
   const stored = store.engines.engines.get(0)!;
   stored.scan(0, TOKEN_END, (token, found, { value, version, expiresAtMs }) => {
     const head = found.equals(bytes(key)) ? headIn(value) : undefined;
-    if (head !== undefined) stored.put(token, found, storedHead({ ...head, count }), version, expiresAtMs);
-    return head === undefined;
+    if (head === undefined) return true;
+    const changed =
+      head.id === undefined ? storedInline(head.type, count, head.records) : storedHead({ ...head, count });
+    stored.put(token, found, changed, version, expiresAtMs);
+    return false;
   });
 }
 
@@ -127,6 +130,15 @@ test('a list without elements gives none, wakes no client, and goes when it is r
   expect(plain(runAtLevel(store, 1, 'rpoplpush', '{a}list', '{a}other'))).toBe('');
   expect(runAtLevel(store, 2, 'rpoplpush', '{a}list', '{a}other')).toBe(null);
   expect([runAtLevel(store, 2, 'quoin.recount', '{a}list'), store.run('exists', '{a}list')]).toEqual([1, 0]);
+});
+
+test('a wrong count of an inline collection is found and corrected', () => {
+  const store = new TestMachine();
+  runAtLevel(store, 2, 'zadd', 'scores', 1, 'a', 2, 'b');
+  expect(isConsistent(store, bytes('scores'))).toBe(true);
+  setCount(store, 'scores', 5);
+  expect(isConsistent(store, bytes('scores'))).toBe(false);
+  expect([runAtLevel(store, 2, 'quoin.recount', 'scores'), store.run('zcard', 'scores')]).toEqual([1, 2]);
 });
 
 test('a count that fell below zero in an earlier version can be read and corrected', () => {

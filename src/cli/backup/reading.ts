@@ -2,9 +2,11 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { asError, QuoinError } from '../../base/errors.js';
-import { isOfElements } from '../../base/key-places.js';
+import { elementsIdOf, isOfElements } from '../../base/key-places.js';
 import { type BackupHead, type BackupPiece, readBackup } from '../../server/backup/format.js';
 import { concernsPieces } from '../../store/collections/element-keys.js';
+import { isInline } from '../../store/collections/stored-value.js';
+import { replicationOf } from '../../store/replication/index.js';
 import type { CliIo } from '../io.js';
 
 const READ_BYTES = 1024 * 1024;
@@ -28,7 +30,10 @@ export async function* bytesOf(file: string, io: CliIo): AsyncGenerator<Buffer, 
 
 export interface BackupSummary {
   readonly head: BackupHead;
-  /** Number of keys by bucket id. The elements of collections are keys of a hidden bucket; the pieces of strings do not count. */
+  /**
+   * Number of keys by bucket id. The elements of collections are keys of a hidden bucket, where an inline collection counts as one.
+   * The pieces of strings do not count.
+   */
   readonly keys: ReadonlyMap<number, number>;
   readonly totalKeys: number;
   /** Size of all keys and values. */
@@ -46,11 +51,21 @@ export class Tally {
     if (piece.kind === 'head') this.#head = piece.head;
     if (piece.kind !== 'records') return;
     for (const { bucketId, key, value } of piece.records) {
-      if (!isOfElements(bucketId) || !concernsPieces(key))
-        this.#keys.set(bucketId, (this.#keys.get(bucketId) ?? 0) + 1);
+      if (!isOfElements(bucketId) || !concernsPieces(key)) this.#count(bucketId);
+      if (isInline(value) && this.#holdsCollections(bucketId)) this.#count(elementsIdOf(bucketId));
       this.dataBytes += key.length + value.length;
       if (!isOfElements(bucketId)) this.totalKeys++;
     }
+  }
+
+  #count(bucketId: number): void {
+    this.#keys.set(bucketId, (this.#keys.get(bucketId) ?? 0) + 1);
+  }
+
+  /** The values of other buckets, and those of elements, may be any bytes. */
+  #holdsCollections(bucketId: number): boolean {
+    const bucket = this.#head?.buckets.find(({ id }) => id === bucketId);
+    return bucket !== undefined && replicationOf(bucket).linearizable;
   }
 
   summary(): BackupSummary {

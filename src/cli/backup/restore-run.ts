@@ -1,4 +1,4 @@
-/** Writes the records of one backup into prepared buckets: plain strings as they are read, everything else from `staging.ts`. */
+/** Writes the records of one backup into prepared buckets: plain strings and inline collections as they are read, everything else from `staging.ts`. */
 import { LIMITS } from '../../base/limits.js';
 import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
 import type { Commands } from '../../client/commands.js';
@@ -7,10 +7,11 @@ import { shownKey } from '../../engine/damage.js';
 import { headIn, piecesIn, stringIn } from '../../store/collections/stored-value.js';
 import { replicationOf } from '../../store/replication/index.js';
 import { CollectionWriter, hasExpired, joinChunks } from './collections.js';
+import { toRestoreCommand } from './inline-collections.js';
 import { RecordWriter } from './record-writer.js';
 import type { SpooledRecord } from './sorted-spool.js';
 import type { RecordGroup, Staging } from './staging.js';
-import type { Target } from './targets.js';
+import { checkHoldsCollections, type Target } from './targets.js';
 
 /** The year 9999. Eventual buckets with a time to live have no command for a key that never expires, so such keys get this time. */
 const NEVER_MS = Date.UTC(9999, 11, 31);
@@ -64,12 +65,17 @@ export class RestoreRun {
     return this.#writer.sizeBytes;
   }
 
-  /** Writes a string that is stored in one record. */
-  async writeString(record: SpooledRecord): Promise<void> {
+  /** Writes a string or a collection that is stored in one record. */
+  async writeWhole(record: SpooledRecord): Promise<void> {
     const target = this.#options.targets.get(record.bucketId);
     if (target === undefined || !this.#admits(target, record)) return;
-    const value = replicationOf(target.from).linearizable ? stringIn(record.value) : record.value;
-    await this.#set(target, { ...record, value });
+    const isLinearizable = replicationOf(target.from).linearizable;
+    const head = isLinearizable ? headIn(record.value) : undefined;
+    if (head !== undefined && head.id === undefined) {
+      checkHoldsCollections(target.from, target);
+      this.#count(target);
+      await this.#writer.write(target.name, [toRestoreCommand(record, head)]);
+    } else await this.#set(target, isLinearizable ? { ...record, value: stringIn(record.value) } : record);
   }
 
   async #set(target: Target, record: SpooledRecord): Promise<void> {
@@ -104,7 +110,7 @@ export class RestoreRun {
     const { commands, targets, warn, onProgress } = this.#options;
     for (const { record, hasElements } of staging.keys()) {
       const target = targets.get(record.bucketId);
-      if (!hasElements) await this.writeString(record);
+      if (!hasElements) await this.writeWhole(record);
       // The interrupted run may have written the collection, and its elements would stay behind.
       else if (target?.isResumed === true && record.key.length <= LIMITS.maxKeyBytes)
         await this.#writer.write(target.name, [['DEL', record.key]]);
@@ -129,7 +135,7 @@ export class RestoreRun {
   async #writeGroup(target: Target, group: RecordGroup): Promise<void> {
     const { metadata } = group;
     const head = headIn(metadata.value);
-    if (head === undefined) {
+    if (head?.id === undefined) {
       await this.#set(target, { ...metadata, value: joinChunks(group, piecesIn(metadata.value)!) });
       return;
     }

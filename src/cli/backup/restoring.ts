@@ -1,6 +1,6 @@
 /**
  * Restores a backup. A file is read twice, so that nothing is written before the whole file has been verified and staged. Plain
- * strings from a pipe are written while it is read. If it turns out to be damaged, the error says how many keys were written.
+ * strings and inline collections from a pipe are written while it is read. If it turns out to be damaged, the error says how many keys were written.
  */
 import { stat } from 'node:fs/promises';
 import { isNumberedDatabase } from '../../base/databases.js';
@@ -89,7 +89,7 @@ class Restore {
   #amounts: Amounts | undefined;
   /** Number of keys by bucket id. Undefined for a pipe, which cannot be read ahead. */
   #keys: ReadonlyMap<number, number> | undefined;
-  /** Size of the plain strings: in all as far as it is known, and of those that are written. */
+  /** Size of the direct records: in all as far as it is known, and of those that are written. */
   #directBytes = 0;
   #writtenDirectBytes = 0;
   /** Size of all that is to be written. Undefined until the backup has been read to its end. */
@@ -145,7 +145,7 @@ class Restore {
       if (!isStaged) this.#stage(piece.records);
       for (const record of piece.records) {
         if (!this.#staging.isDirect(record)) continue;
-        await this.#run!.writeString(record);
+        await this.#run!.writeWhole(record);
         this.#writtenDirectBytes += measureRecord(record);
       }
       this.#showProgress();

@@ -35,7 +35,7 @@ export interface RecordGroup {
   readonly elements: Iterable<SpooledRecord>;
 }
 
-/** Returns the slot and id of the elements of a key, or undefined for a plain string. */
+/** Returns the slot and id of the elements of a key, or undefined for a plain string or an inline collection. */
 function findPrefix({ key, value }: SpooledRecord, bucket: BucketDescription): Buffer | undefined {
   const id = (piecesIn(value) ?? headIn(value))?.id;
   return id && collectionPrefix(placesOf(bucket).slotOf(key), id);
@@ -65,7 +65,7 @@ export class Staging {
     return this.#keys.pendingBytes + this.#elements.pendingBytes;
   }
 
-  /** Returns whether the record is a plain string that no later record changes, so that it can be written at once. */
+  /** Returns whether the record holds a whole value that no later record changes, so that it can be written at once. */
   isDirect(record: BackupRecord): boolean {
     const bucket = this.#buckets.get(record.bucketId);
     if (bucket === undefined) return false;

@@ -4,64 +4,32 @@
  *
  *   const set = openCollection(keyspace, key, 'set')   the present one, or a new one
  *   const members = set.section(1)                     its records of one kind, in order
- *   if (members.put(name, value)) set.count++          each change is made at once
+ *   if (members.put(name, value)) set.count++          the command sees each change at once
  *   set.save()                                         last: writes the head, so that the key gets a new version
+ *
+ * A collection begins inline (`inline-records.ts`), and *spills* into records of their own when it outgrows that form or a field gets an
+ * expiry. As in Redis, it does not go back when it shrinks, so a size near the limit costs nothing. Streams are never inline.
  *
  * Invariant: a command that has changed records saves the collection, also when it is empty: then its key is removed, unless it is a
  * stream. The groups of a stream change without its head (`stream-group.ts`).
  */
 
 import { SPREAD } from '../../base/key-places.js';
-import { endOfPrefix, type KeyRange } from '../../base/key-range.js';
+import { levelOf } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
-import { concatBytes, countSharedBytes } from '../../base/short-bytes.js';
-import type { EngineRecord, OrderVisitor } from '../../engine/types.js';
+import { concatBytes } from '../../base/short-bytes.js';
 import type { KeySpace } from '../command.js';
-import type { JoinedStrings } from '../pieces/joined-strings.js';
 import type { ErrorReply } from '../reply.js';
-import { findCountedRange } from './element-count.js';
+import { ELEMENTS, findCountedRange } from './element-count.js';
 import { type CollectionId, collectionPrefix, ownerKey, sectionPrefix } from './element-keys.js';
+import type { Elements } from './elements.js';
+import { InlineRecords } from './inline-records.js';
 import { NAME_TOO_LONG, NO_COLLECTIONS, WRONG_TYPE } from './refusal.js';
-import { type CollectionHead, type CollectionType, headIn, storedHead } from './stored-value.js';
+import { Section } from './section.js';
+import { type AnyHead, type CollectionType, headIn, storedHead, storedInline } from './stored-value.js';
 
-/** The records of all collections of a bucket, by key (`element-keys.ts`). */
-export interface Elements {
-  readonly joined: JoinedStrings;
-  /** Does the present command pay for what it reads, as a script does? */
-  readonly isMetered: boolean;
-  newId(slot: number): CollectionId;
-  read(key: Buffer): EngineRecord | undefined;
-  has(key: Buffer): boolean;
-  write(key: Buffer, value: Buffer, expiresAtMs: number): void;
-  /** False: there was none. */
-  erase(key: Buffer): boolean;
-  /**
-   * Removes the keys from `from` to before `to`, of which there are `count`. Many are removed later, in slices: the caller must not look at that
-   * range or write to it again.
-   */
-  discardRange(slot: number, from: Buffer, to: Buffer, count: number): void;
-  /** Removes all elements of the collection with this stored metadata. Many are removed later, in slices. */
-  leave(slot: number, stored: Buffer): void;
-  /** The ranges of a collection that `discardRange` has not emptied yet, in the order of their beginnings. */
-  discardedRanges(slot: number, id: CollectionId): KeyRange[];
-  /** Has an element with this expiry expired? Elements are there until they are erased. */
-  isExpiredAt(expiresAtMs: number): boolean;
-  /** Runs work that writes many new elements. It has the same result as without a batch, and is faster. */
-  batch<Result>(work: () => Result): Result;
-  /** Number of keys before this one. */
-  rankOf(key: Buffer): number;
-  keyAt(slot: number, rank: number): Buffer | undefined;
-  walkKeys(
-    slot: number,
-    from: Buffer,
-    to: Buffer | undefined,
-    isReverse: boolean,
-    visitor: OrderVisitor,
-  ): void;
-}
-
-/** What a type may put in front of a member, so that names are in its order. */
-const ORDER_BYTES = 16;
+/** From this level on a new collection is inline. */
+const INLINE_LEVEL = 2;
 /** From this level on a command that removes most of a collection rebuilds it from the elements that stay. */
 const REBUILD_LEVEL = 2;
 /** Up to this many elements are always removed one by one, which leaves no garbage. */
@@ -69,11 +37,7 @@ const FEW_REMOVALS = 256;
 /** Sorting fewer new elements than this gains nothing. */
 const MIN_BATCH = 64;
 const NO_DETAILS = Buffer.alloc(0);
-const NOTHING = Buffer.alloc(0);
-
-function isTooLong(name: Buffer): boolean {
-  return name.length > LIMITS.maxKeyBytes + ORDER_BYTES;
-}
+const NO_RECORDS = Buffer.alloc(0);
 
 /** Refuses members or fields that are too long, before a command has changed anything. */
 export function refusalOfNames(members: readonly Buffer[]): ErrorReply | undefined {
@@ -105,9 +69,13 @@ export function replaceCollection(keyspace: KeySpace, key: Buffer, type: Collect
 }
 
 function newCollection(keyspace: KeySpace, key: Buffer, type: CollectionType): Collection {
+  return new Collection(keyspace, key, newHead(keyspace, key, type), keyspace.defaultExpiryMs());
+}
+
+function newHead(keyspace: KeySpace, key: Buffer, type: CollectionType): AnyHead {
+  if (type !== 'stream' && levelOf(keyspace) >= INLINE_LEVEL) return { type, count: 0, records: NO_RECORDS };
   const id = elementsIn(keyspace).newId((keyspace.places ?? SPREAD).slotOf(key));
-  const head = { type, id, count: 0, details: NO_DETAILS };
-  return new Collection(keyspace, key, head, keyspace.defaultExpiryMs());
+  return { type, id, count: 0, details: NO_DETAILS };
 }
 
 function elementsIn(keyspace: KeySpace): Elements {
@@ -116,11 +84,14 @@ function elementsIn(keyspace: KeySpace): Elements {
   return elements;
 }
 
-export class Collection implements CollectionHead {
+export class Collection {
   readonly type: CollectionType;
-  id: CollectionId;
+  /** Names the elements. It is undefined while they are inline. */
+  id: CollectionId | undefined;
+  inline: InlineRecords | undefined;
   /** As clients count the elements. */
   count: number;
+  /** An inline collection has no details. */
   details: Buffer;
   expiresAtMs: number;
   readonly elements: Elements;
@@ -128,36 +99,48 @@ export class Collection implements CollectionHead {
   readonly #keyspace: KeySpace;
   readonly #key: Buffer;
 
-  constructor(
-    keyspace: KeySpace,
-    key: Buffer,
-    { type, id, count, details }: CollectionHead,
-    expiresAtMs: number,
-  ) {
+  constructor(keyspace: KeySpace, key: Buffer, head: AnyHead, expiresAtMs: number) {
     this.elements = elementsIn(keyspace);
     this.slot = (keyspace.places ?? SPREAD).slotOf(key);
     this.#keyspace = keyspace;
     this.#key = key;
-    this.type = type;
-    this.id = id;
-    this.count = count;
-    this.details = details;
+    this.type = head.type;
+    this.count = head.count;
+    this.details = head.id === undefined ? NO_DETAILS : head.details;
     this.expiresAtMs = expiresAtMs;
+    this.#useElementsOf(head);
+  }
+
+  #useElementsOf(head: AnyHead): void {
+    this.id = head.id;
+    this.inline = head.id === undefined ? new InlineRecords(head.type, head.records) : undefined;
   }
 
   /** The records of one kind; `number`: 1 to 254. */
   section(number: number): Section {
-    return new Section(this.elements, this.slot, sectionPrefix(this.slot, this.id, number));
+    return new Section(this, number);
+  }
+
+  /** Turns inline elements into records of their own, unless they already are. Returns the id that names them. */
+  spill(): CollectionId {
+    if (this.id !== undefined) return this.id;
+    const id = this.elements.newId(this.slot);
+    for (const { section, name, value } of this.inline!.list())
+      this.elements.write(concatBytes(sectionPrefix(this.slot, id, section), name), value, 0);
+    this.id = id;
+    this.inline = undefined;
+    return id;
   }
 
   /** Notes to which key the elements belong, because some of them expire by themselves. */
   noteOwner(): void {
-    const name = ownerKey(this.slot, this.id);
+    const name = ownerKey(this.slot, this.spill());
     if (!this.elements.has(name)) this.elements.write(name, this.#key, 0);
   }
 
   /** Returns the number of stored elements, which `count` equals unless elements were lost (`recount.ts`). */
   countElements(): number {
+    if (this.id === undefined) return this.inline!.countSection(ELEMENTS);
     const prefix = collectionPrefix(this.slot, this.id);
     const { from, to } = findCountedRange(this);
     return (
@@ -179,12 +162,12 @@ export class Collection implements CollectionHead {
   }
 
   /**
-   * Removes all elements in constant time by taking a new id, so sections must be opened again. The key keeps its expiry, and
-   * watchers see only the write of `save`.
+   * Removes all elements in constant time by beginning anew. The key keeps its expiry, and watchers see only the
+   * write of `save`.
    */
   clear(): void {
-    this.elements.leave(this.slot, storedHead(this));
-    this.id = this.elements.newId(this.slot);
+    this.elements.leave(this.slot, this.#encode());
+    this.#useElementsOf(newHead(this.#keyspace, this.#key, this.type));
     this.count = 0;
   }
 
@@ -193,113 +176,13 @@ export class Collection implements CollectionHead {
     // The count was too low, and a negative one cannot be stored.
     if (this.count < 0) this.count = this.countElements();
     if (this.count === 0 && this.type !== 'stream') this.#keyspace.remove(this.#key);
-    else this.#keyspace.putStored(this.#key, storedHead(this), this.expiresAtMs);
-  }
-}
-
-/** One kind of records of a collection, in the order of the bytes of their names. */
-export class Section {
-  readonly #elements: Elements;
-  readonly #slot: number;
-  readonly #prefix: Buffer;
-
-  constructor(elements: Elements, slot: number, prefix: Buffer) {
-    this.#elements = elements;
-    this.#slot = slot;
-    this.#prefix = prefix;
+    else this.#keyspace.putStored(this.#key, this.#encode(), this.expiresAtMs);
   }
 
-  /** The first key behind the section. Every prefix has one, because it begins with a slot. */
-  get #end(): Buffer {
-    return endOfPrefix(this.#prefix)!;
+  #encode(): Buffer {
+    const { type, id, count, details } = this;
+    return id === undefined
+      ? storedInline(type, count, this.inline!.bytes)
+      : storedHead({ type, id, count, details });
   }
-
-  #keyOf(name: Buffer): Buffer {
-    return name.length === 0 ? this.#prefix : concatBytes(this.#prefix, name);
-  }
-
-  /** The records whose names begin with this, named without it. */
-  part(beginning: Buffer): Section {
-    return new Section(this.#elements, this.#slot, this.#keyOf(beginning));
-  }
-
-  /** Also of an element that has expired. */
-  get(name: Buffer): EngineRecord | undefined {
-    return isTooLong(name) ? undefined : this.#elements.read(this.#keyOf(name));
-  }
-
-  has(name: Buffer): boolean {
-    return !isTooLong(name) && this.#elements.has(this.#keyOf(name));
-  }
-
-  /** Names have a greatest length, which `validate` of the command must check (`refusalOfNames`). */
-  put(name: Buffer, value: Buffer = NOTHING, expiresAtMs = 0): void {
-    if (isTooLong(name)) throw NAME_TOO_LONG;
-    this.#elements.write(this.#keyOf(name), value, expiresAtMs);
-  }
-
-  /** False: there was none. */
-  remove(name: Buffer): boolean {
-    return !isTooLong(name) && this.#elements.erase(this.#keyOf(name));
-  }
-
-  /** Removes the records from `from` to before `to`, or all, in a time that does not grow with their number. These names must not be used again. */
-  discard(from: Buffer = NOTHING, to?: Buffer): void {
-    const [start, end] = [this.#keyOf(from), to === undefined ? this.#end : this.#keyOf(to)];
-    this.#elements.discardRange(
-      this.#slot,
-      start,
-      end,
-      this.#elements.rankOf(end) - this.#elements.rankOf(start),
-    );
-  }
-
-  /** Number of records. */
-  get size(): number {
-    return this.#elements.rankOf(this.#end) - this.#elements.rankOf(this.#prefix);
-  }
-
-  /** Number of names before this one, which need not be there. */
-  rankOf(name: Buffer): number {
-    return this.#elements.rankOf(this.#keyOf(name)) - this.#elements.rankOf(this.#prefix);
-  }
-
-  /** Returns the name that has this number of others between `from` and itself, or undefined when there are fewer names. */
-  nameAt(rank: number, from: Buffer = NOTHING): Buffer | undefined {
-    const key = this.#elements.keyAt(this.#slot, this.#elements.rankOf(this.#keyOf(from)) + rank);
-    return key !== undefined && countSharedBytes(key, this.#prefix) === this.#prefix.length
-      ? this.#nameIn(key)
-      : undefined;
-  }
-
-  #nameIn(key: Buffer): Buffer {
-    return key.subarray(this.#prefix.length);
-  }
-
-  /**
-   * Visits names from `from` on to before `to`, or to the end; `isReverse`: the last one first. The visitor returns false to stop, and must not
-   * change the collection.
-   */
-  walk(
-    visitor: (name: Buffer) => boolean,
-    { from = NOTHING, to, isReverse = false }: WalkOptions = {},
-  ): void {
-    const end = to === undefined ? this.#end : this.#keyOf(to);
-    this.#elements.walkKeys(this.#slot, this.#keyOf(from), end, isReverse, (key) =>
-      visitor(this.#nameIn(key)),
-    );
-  }
-
-  /** Up to `limit` names. */
-  names(limit = Number.POSITIVE_INFINITY, options: WalkOptions = {}): Buffer[] {
-    const names: Buffer[] = [];
-    if (limit > 0) this.walk((name) => names.push(name) < limit, options);
-    return names;
-  }
-}
-
-export interface WalkOptions {
-  readonly from?: Buffer;
-  readonly to?: Buffer | undefined;
-  readonly isReverse?: boolean;
 }

@@ -3,10 +3,12 @@ import { SPREAD } from '../../base/key-places.js';
 import { rangeOf } from '../../base/key-range.js';
 import { parseInteger } from '../arguments.js';
 import type { KeySpace } from '../command.js';
+import { ELEMENTS } from './element-count.js';
 import { NAME_AT, sectionPrefix } from './element-keys.js';
 import type { EncodingLimits } from './encoding-limits.js';
+import { InlineRecords } from './inline-records.js';
 import { memberIn } from './members.js';
-import type { CollectionHead } from './stored-value.js';
+import type { AnyHead } from './stored-value.js';
 
 /** Elements whose sizes stand for those of all. */
 const SAMPLES = 5;
@@ -17,10 +19,15 @@ interface Element {
 }
 
 /** The first records of section 1, which has the elements of every type. */
-function firstElements(keyspace: KeySpace, key: Buffer, { id }: CollectionHead, limit: number): Element[] {
+function firstElements(keyspace: KeySpace, key: Buffer, head: AnyHead, limit: number): Element[] {
+  if (head.id === undefined)
+    return new InlineRecords(head.type, head.records)
+      .list()
+      .filter(({ section }) => section === ELEMENTS)
+      .slice(0, limit);
   const elements = keyspace.openElements?.();
   const slot = (keyspace.places ?? SPREAD).slotOf(key);
-  const { from, to } = rangeOf({ prefix: sectionPrefix(slot, id, 1) });
+  const { from, to } = rangeOf({ prefix: sectionPrefix(slot, head.id, ELEMENTS) });
   const keys: Buffer[] = [];
   elements?.walkKeys(slot, from, to, false, (name) => keys.push(name) < limit);
   return keys.flatMap((name) => {
@@ -33,7 +40,7 @@ function firstElements(keyspace: KeySpace, key: Buffer, { id }: CollectionHead, 
 export function encodingOfCollection(
   keyspace: KeySpace,
   key: Buffer,
-  head: CollectionHead,
+  head: AnyHead,
   limits: EncodingLimits,
 ): string {
   const { type, count } = head;
@@ -59,7 +66,8 @@ export function encodingOfCollection(
 }
 
 /** About how many bytes the elements have. */
-export function sizeOfCollection(keyspace: KeySpace, key: Buffer, head: CollectionHead): number {
+export function sizeOfCollection(keyspace: KeySpace, key: Buffer, head: AnyHead): number {
+  if (head.id === undefined) return head.records.length;
   const samples = firstElements(keyspace, key, head, SAMPLES);
   const sampleBytes = samples.reduce((sum, { name, value }) => sum + NAME_AT + name.length + value.length, 0);
   return samples.length === 0 ? 0 : Math.ceil((sampleBytes / samples.length) * head.count);

@@ -5,7 +5,7 @@ import type { CollectionHead } from './stored-value.js';
 import { findLiveEntries } from './stream-details.js';
 
 /** Every type keeps its elements in this section. */
-const ELEMENTS = 1;
+export const ELEMENTS = 1;
 
 /** Returns the range of the counted records. Its bounds are a section and a name, without the slot and the id. */
 export function findCountedRange({

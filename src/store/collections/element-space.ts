@@ -22,7 +22,6 @@ import { PiecedString } from '../pieces/pieced-string.js';
 import type { ElementMemory } from '../retention.js';
 import type { Effect } from '../trial/effects.js';
 import type { BucketDescription, MovedRecord } from '../types.js';
-import type { Elements } from './collection.js';
 import {
   type CollectionId,
   collectionOf,
@@ -34,6 +33,7 @@ import {
   newCollectionId,
   ownerKey,
 } from './element-keys.js';
+import type { Elements } from './elements.js';
 import { Garbage, SLICE } from './garbage.js';
 import { headIn, piecesIn, storedHead } from './stored-value.js';
 
@@ -173,7 +173,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     const pieces = piecesIn(stored);
     if (pieces !== undefined) new PiecedString(this, slot, pieces).erase();
     const head = headIn(stored);
-    if (head === undefined) return;
+    if (head?.id === undefined) return;
     const prefix = collectionPrefix(slot, head.id);
     const keys = this.#keysIn(slot, rangeOf({ prefix }), FEW + 1);
     if (keys.length > FEW) this.#leaveOver(prefix, Buffer.alloc(0));
@@ -231,7 +231,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     const record = ownersKey === undefined ? undefined : this.#owner.find(ownersKey);
     if (ownersKey === undefined || record === undefined) return true;
     const head = headIn(record.value);
-    if (head?.id.equals(id) !== true || head.count === 0) return true;
+    if (head?.id === undefined || !head.id.equals(id) || head.count === 0) return true;
     const count = head.count - 1;
     if (count === 0) this.#owner.remove(ownersKey);
     else this.#owner.putStored(ownersKey, storedHead({ ...head, count }), record.expiresAtMs);
@@ -250,7 +250,8 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
 
   bytesUnder(stored: Buffer): number {
     const bytesPerElement = this.#engineBytes / Math.max(1, this.engine.keyCount());
-    return piecesIn(stored)?.length ?? bytesPerElement * (headIn(stored)?.count ?? 0);
+    const head = headIn(stored);
+    return piecesIn(stored)?.length ?? (head?.id === undefined ? 0 : bytesPerElement * head.count);
   }
 
   override findExpired(

@@ -1,14 +1,15 @@
 /**
- * A hash: each field is a record, with an expiry of its own (HEXPIRE). One that has expired is invisible at once, and counts until the leader
- * has it removed, as in Redis.
+ * A hash. A field can have an expiry of its own (HEXPIRE). One that has expired is invisible at once, and counts until the leader has it
+ * removed, as in Redis. An inline hash keeps its fields in the order of their insertion.
  *
  *   section 1   field (`members.ts`) -> value
  *   details     empty, or one byte: there were fields that expire
  */
 import type { EngineRecord } from '../../engine/types.js';
 import type { KeySpace } from '../command.js';
-import { type Collection, findCollection, openCollection, type Section } from './collection.js';
+import { type Collection, findCollection, openCollection } from './collection.js';
 import { memberIn, memberName } from './members.js';
+import type { Section } from './section.js';
 
 const FIELDS = 1;
 const EXPIRES = Buffer.from([1]);

@@ -9,7 +9,8 @@
 import { invariant } from '../../base/errors.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
 import type { KeySpace } from '../command.js';
-import { type Collection, findCollection, openCollection, type Section } from './collection.js';
+import { type Collection, findCollection, openCollection } from './collection.js';
+import type { Section } from './section.js';
 
 const ELEMENTS = 1;
 const MIDDLE = 2 ** 52;
@@ -39,7 +40,7 @@ function positionOf(name: Buffer): number {
 
 export class List {
   readonly #collection: Collection;
-  #elements: Section;
+  readonly #elements: Section;
 
   /** Undefined: there is no such key. */
   static find(keyspace: KeySpace, key: Buffer): List | undefined {
@@ -151,7 +152,6 @@ export class List {
 
   #rebuild(values: readonly Buffer[]): void {
     this.#collection.clear();
-    this.#elements = this.#collection.section(ELEMENTS);
     this.pushAll('right', values);
   }
 

@@ -4,21 +4,16 @@
  *   section 1   member (`members.ts`) -> nothing
  */
 import type { KeySpace } from '../command.js';
-import {
-  type Collection,
-  findCollection,
-  openCollection,
-  replaceCollection,
-  type Section,
-} from './collection.js';
+import { type Collection, findCollection, openCollection, replaceCollection } from './collection.js';
 import { memberIn, memberName } from './members.js';
 import { type Dice, pickMembers, pickRanks } from './picks.js';
+import type { Section } from './section.js';
 
 const MEMBERS = 1;
 
 export class MemberSet {
   readonly #collection: Collection;
-  members: Section;
+  readonly members: Section;
 
   /** Undefined: there is no such key. */
   static find(keyspace: KeySpace, key: Buffer): MemberSet | undefined {
@@ -87,7 +82,6 @@ export class MemberSet {
     const names = this.members.names();
     const keptRanks = new Set(pickRanks(this.size, Math.max(0, this.size - count), dice));
     this.#collection.clear();
-    this.members = this.#collection.section(MEMBERS);
     this.#collection.addMany(keptRanks.size, () => {
       for (const rank of keptRanks) this.members.put(names[rank]!);
     });

@@ -1,5 +1,5 @@
 /**
- * The fields of a hash or the members of a set, in one section. They are in the order of their hashes: so a scan can continue at a number, and a
+ * The fields of a hash or the members of a set, in one section. They are in the order of their hashes, except in an inline hash: so a scan can continue at a number, and a
  * member that is there all the time is found, whatever comes and goes meanwhile.
  *
  *   name = hash u32 | member
@@ -10,7 +10,7 @@ import { hash32 } from '../../base/slots.js';
 import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import { GlobPattern } from '../glob.js';
 import { ErrorReply, type Reply } from '../reply.js';
-import type { Section } from './collection.js';
+import type { Section } from './section.js';
 
 const HASH_BYTES = 4;
 const LAST_HASH = 2 ** 32 - 1;
@@ -88,7 +88,8 @@ export interface ScannedMembers {
 export function scanMembers(section: Section, { from, count, pattern }: MemberScan): ScannedMembers {
   const members: Buffer[] = [];
   let next = 0;
-  let left = count;
+  // An inline collection is returned whole, as in Redis. A scan that began before it was inline gets the members that it lacks.
+  let left = section.isInline ? Number.POSITIVE_INFINITY : count;
   let last = -1;
   if (from > LAST_HASH) return { next, members };
   section.walk(

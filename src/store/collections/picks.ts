@@ -3,8 +3,8 @@ import { LIMITS } from '../../base/limits.js';
 import { mix32 } from '../../base/slots.js';
 import { INT64_MAX, NOT_AN_INTEGER, parseInteger } from '../arguments.js';
 import { ErrorReply } from '../reply.js';
-import type { Section } from './collection.js';
 import { memberIn } from './members.js';
+import type { Section } from './section.js';
 
 const OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'value is out of range');
 

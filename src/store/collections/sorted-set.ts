@@ -9,16 +9,11 @@
 import { concatBytes } from '../../base/short-bytes.js';
 import type { KeySpace } from '../command.js';
 import { ErrorReply } from '../reply.js';
-import {
-  type Collection,
-  findCollection,
-  openCollection,
-  replaceCollection,
-  type Section,
-} from './collection.js';
+import { type Collection, findCollection, openCollection, replaceCollection } from './collection.js';
 import { memberIn, memberName } from './members.js';
 import { ELEMENTS_LOST } from './refusal.js';
 import { bytesAfter, SCORE_BYTES, type ScoreRange, sortedBytes } from './scores.js';
+import type { Section } from './section.js';
 
 const SCORES = 1;
 export const ORDER = 2;
@@ -66,8 +61,8 @@ export function toOrderName(member: Buffer, score: number): Buffer {
 export class SortedSet {
   readonly #collection: Collection;
   /** Of all members, by their hashes. */
-  scores: Section;
-  #order: Section;
+  readonly scores: Section;
+  readonly #order: Section;
 
   /** Undefined: there is no such key. */
   static find(keyspace: KeySpace, key: Buffer): SortedSet | undefined {
@@ -149,8 +144,6 @@ export class SortedSet {
     }
     const kept = this.members({ first: 0, end: first }).concat(this.members({ first: end, end: this.size }));
     this.#collection.clear();
-    this.scores = this.#collection.section(SCORES);
-    this.#order = this.#collection.section(ORDER);
     this.addMany(kept.length, () => {
       for (const { member, score } of kept) this.replace(member, undefined, score);
     });

@@ -1,8 +1,9 @@
 /**
  * What a bucket stores under a user's key: a string as it is, or the *head* of a collection or of a large string, whose elements or
- * pieces are records of their own.
+ * pieces are records of their own, or a small collection with its elements inline.
  *
  *   head   = mark, type u8 (1 hash, 2 list, 3 set, 4 sorted set, 5 stream), id 10 bytes, count varint, details
+ *   inline = mark, 64 + type u8, count varint, records (`inline-records.ts`)
  *   pieces = mark, 128, id 10 bytes, length varint, bytes of each piece varint
  *   string = its bytes; one that begins with the mark has a zero byte behind the mark
  *
@@ -19,6 +20,8 @@ const MARK = Buffer.from('46b5023eae61e2f6227003dff469cec5', 'hex');
 const STRING = 0;
 const ESCAPE = Buffer.concat([MARK, Buffer.from([STRING])]);
 const PIECES = 128;
+/** An inline collection has this number added to its type. @level 2 */
+const INLINE = 64;
 const COUNT_AT = MARK.length + 1 + ID_BYTES;
 const NO_DETAILS = Buffer.alloc(0);
 
@@ -27,6 +30,7 @@ const TYPES = ['string', 'hash', 'list', 'set', 'zset', 'stream'] as const;
 
 export type ValueType = (typeof TYPES)[number];
 export type CollectionType = Exclude<ValueType, 'string'>;
+export type InlineType = Exclude<CollectionType, 'stream'>;
 
 export interface CollectionHead {
   readonly type: CollectionType;
@@ -37,6 +41,15 @@ export interface CollectionHead {
   /** What the type keeps besides. */
   readonly details: Buffer;
 }
+
+export interface InlineHead {
+  readonly type: InlineType;
+  readonly id?: undefined;
+  readonly count: number;
+  readonly records: Buffer;
+}
+
+export type AnyHead = CollectionHead | InlineHead;
 
 export interface PiecesHead {
   /** Names the pieces. */
@@ -54,17 +67,32 @@ export function isMarked(stored: Buffer): boolean {
   return stored.length > MARK.length && countSharedBytes(stored, MARK) === MARK.length;
 }
 
+/** Returns undefined unless the marked value is an inline collection. */
+function findInlineType(stored: Buffer): InlineType | undefined {
+  const position = stored[MARK.length]! - INLINE;
+  const type = position > STRING ? TYPES[position] : undefined;
+  return type === 'string' || type === 'stream' ? undefined : type;
+}
+
+export function isInline(stored: Buffer): boolean {
+  return isMarked(stored) && findInlineType(stored) !== undefined;
+}
+
 export function typeOfStored(stored: Buffer): ValueType {
-  const type = isMarked(stored) && stored[MARK.length] !== PIECES ? TYPES[stored[MARK.length]!] : 'string';
+  if (!isMarked(stored) || stored[MARK.length] === PIECES) return 'string';
+  const type = findInlineType(stored) ?? TYPES[stored[MARK.length]!];
   if (type === undefined) throw new DecodeError('a key has a value of an unknown type');
   return type;
 }
 
 /** Undefined: the value is a string. */
-export function headIn(stored: Buffer): CollectionHead | undefined {
+export function headIn(stored: Buffer): AnyHead | undefined {
   const type = typeOfStored(stored);
   if (type === 'string') return undefined;
   const reader = new ByteReader(stored, MARK.length + 1);
+  const inlineType = findInlineType(stored);
+  if (inlineType !== undefined)
+    return { type: inlineType, count: reader.varint(), records: reader.raw(reader.remainingBytes) };
   const id = reader.raw(ID_BYTES);
   if (hasNegativeCount(stored)) return { type, id, count: 0, details: NO_DETAILS };
   const count = reader.varint();
@@ -78,7 +106,8 @@ export function headIn(stored: Buffer): CollectionHead | undefined {
 
 /** Earlier versions stored a count that fell below zero as one byte, which is an incomplete varint. */
 export function hasNegativeCount(stored: Buffer): boolean {
-  return stored.length === COUNT_AT + 1 && stored[COUNT_AT]! >= 0x80 && typeOfStored(stored) !== 'string';
+  if (stored.length !== COUNT_AT + 1 || stored[COUNT_AT]! < 0x80) return false;
+  return typeOfStored(stored) !== 'string' && !isInline(stored);
 }
 
 export function storedHead({ type, id, count, details }: CollectionHead): Buffer {
@@ -87,6 +116,14 @@ export function storedHead({ type, id, count, details }: CollectionHead): Buffer
   stored[MARK.length] = TYPES.indexOf(type);
   copyBytes(id, 0, ID_BYTES, stored, MARK.length + 1);
   copyBytes(details, 0, details.length, stored, writeVarint(stored, COUNT_AT, count));
+  return stored;
+}
+
+export function storedInline(type: CollectionType, count: number, records: Buffer): Buffer {
+  const stored = Buffer.allocUnsafe(MARK.length + 1 + varintBytes(count) + records.length);
+  copyBytes(MARK, 0, MARK.length, stored, 0);
+  stored[MARK.length] = INLINE + TYPES.indexOf(type);
+  copyBytes(records, 0, records.length, stored, writeVarint(stored, MARK.length + 1, count));
   return stored;
 }
 

@@ -14,8 +14,8 @@
  * Invariant: kinds 3 and 4 have the same ids.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import type { Section } from './collection.js';
 import { ELEMENTS_LOST } from './refusal.js';
+import type { Section } from './section.js';
 import { bytesBehind, idBytes, idIn, STREAM_ID_BYTES, type StreamId } from './stream-id.js';
 
 const CONSUMERS = Buffer.from([1]);

@@ -17,8 +17,9 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
 import type { KeySpace } from '../command.js';
-import { type Collection, findCollection, openCollection, type Section } from './collection.js';
+import { type Collection, findCollection, openCollection } from './collection.js';
 import { DEFAULT_LIMITS } from './encoding-limits.js';
+import type { Section } from './section.js';
 import { numberBytes, readCounter, StreamGroup, writeCounter } from './stream-group.js';
 import { bytesBehind, idBytes, idIn, MAX_ID, STREAM_ID_BYTES, type StreamId } from './stream-id.js';
 

@@ -1,8 +1,8 @@
 /**
  * COPY source destination [DB index] [REPLACE]
  *
- * Departure: keys cannot be copied to another bucket, so the only valid index is that of the bucket itself. The elements of a collection are
- * copied one by one.
+ * Departure: keys cannot be copied to another bucket, so the only valid index is that of the bucket itself. Elements that are not inline
+ * are copied one by one.
  */
 import { levelOf } from '../../base/levels.js';
 import { type Integer, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
@@ -69,7 +69,7 @@ export const copy: CommandDefinition = {
     const head = headIn(record.value);
     const pieces = piecesIn(record.value);
     let copied: Buffer | ErrorReply = record.value;
-    if (head !== undefined) copied = copyElements(keyspace, head, args[1]!, levelOf(context));
+    if (head?.id !== undefined) copied = copyElements(keyspace, head, args[1]!, levelOf(context));
     else if (pieces !== undefined)
       copied = PiecedString.cut(
         keyspace,

@@ -5,14 +5,14 @@
  * itself. Otherwise it is the key of an element without its slot (`collections/element-keys.ts`), and `key` any key of that slot.
  *
  * Restores of earlier versions send the records of a collection in any order, so neither the head nor its elements look at each other here. Strings in
- * pieces are restored by SET, so their records are refused.
+ * pieces are restored by SET and inline collections by RESTORE, so their records are refused.
  */
 import { DecodeError } from '../../base/bytes.js';
 import { SPREAD, slotPrefix } from '../../base/key-places.js';
 import { NOT_AN_INTEGER, parseCount, SYNTAX_ERROR } from '../arguments.js';
 import { concernsPieces, NAME_AT } from '../collections/element-keys.js';
 import { NO_COLLECTIONS } from '../collections/refusal.js';
-import { hasNegativeCount, headIn, piecesIn } from '../collections/stored-value.js';
+import { hasNegativeCount, headIn, isInline, piecesIn } from '../collections/stored-value.js';
 import type { CommandDefinition, KeySpace } from '../command.js';
 import { expiryOnOtherClock, PXAT } from '../expiry.js';
 import { ErrorReply, OK } from '../reply.js';
@@ -33,7 +33,7 @@ function check([, element, value, expiry]: readonly Buffer[]): ErrorReply | unde
 function isReadable(stored: Buffer): boolean {
   try {
     headIn(stored);
-    return piecesIn(stored) === undefined && !hasNegativeCount(stored);
+    return piecesIn(stored) === undefined && !isInline(stored) && !hasNegativeCount(stored);
   } catch (error) {
     if (error instanceof DecodeError) return false;
     throw error;

@@ -7,7 +7,6 @@
  * - pieces without a head have a left-over note, so they are removed when that expires.
  */
 import { SPREAD } from '../../base/key-places.js';
-import type { Elements } from '../collections/collection.js';
 import {
   asIdOfPieces,
   type CollectionId,
@@ -15,6 +14,7 @@ import {
   leftOverKey,
   sectionPrefix,
 } from '../collections/element-keys.js';
+import type { Elements } from '../collections/elements.js';
 import { NO_COLLECTIONS, Refusal } from '../collections/refusal.js';
 import {
   type PiecesHead,

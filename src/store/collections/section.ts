@@ -1,0 +1,165 @@
+/** One kind of records of a collection, whether they are inline or records of their own. */
+import { invariant } from '../../base/errors.js';
+import { endOfPrefix } from '../../base/key-range.js';
+import { LIMITS } from '../../base/limits.js';
+import { concatBytes, countSharedBytes } from '../../base/short-bytes.js';
+import type { EngineRecord } from '../../engine/types.js';
+import { type CollectionId, sectionPrefix } from './element-keys.js';
+import type { Elements } from './elements.js';
+import type { InlineRecords } from './inline-records.js';
+import { NAME_TOO_LONG } from './refusal.js';
+
+/** What a type may put in front of a member, so that names are in its order. */
+const ORDER_BYTES = 16;
+const NOTHING = Buffer.alloc(0);
+/** The keys of inline records begin with their section alone. */
+const INLINE_PREFIXES = Array.from({ length: 255 }, (_, section) => Buffer.of(section));
+
+function isTooLong(name: Buffer): boolean {
+  return name.length > LIMITS.maxKeyBytes + ORDER_BYTES;
+}
+
+/** The collection of a section. It has either an id or inline records, and may change both during a command. */
+interface SectionOwner {
+  readonly elements: Elements;
+  readonly slot: number;
+  readonly id: CollectionId | undefined;
+  readonly inline: InlineRecords | undefined;
+  spill(): CollectionId;
+}
+
+/** Names are in the order of their bytes, except in an inline hash, where they are in the order of their insertion. */
+export class Section {
+  readonly #owner: SectionOwner;
+  readonly #number: number;
+  readonly #beginning: Buffer;
+  #cachedPrefix: Buffer | undefined;
+  /** The id for which the prefix was built. */
+  #cachedId: CollectionId | undefined;
+
+  constructor(owner: SectionOwner, number: number, beginning: Buffer = NOTHING) {
+    this.#owner = owner;
+    this.#number = number;
+    this.#beginning = beginning;
+  }
+
+  get isInline(): boolean {
+    return this.#owner.inline !== undefined;
+  }
+
+  get #records(): Elements | InlineRecords {
+    return this.#owner.inline ?? this.#owner.elements;
+  }
+
+  get #prefix(): Buffer {
+    const { slot, id } = this.#owner;
+    if (this.#cachedPrefix === undefined || id !== this.#cachedId) {
+      const prefix =
+        id === undefined ? INLINE_PREFIXES[this.#number]! : sectionPrefix(slot, id, this.#number);
+      this.#cachedPrefix = this.#beginning.length === 0 ? prefix : concatBytes(prefix, this.#beginning);
+      this.#cachedId = id;
+    }
+    return this.#cachedPrefix;
+  }
+
+  /** The first key behind the section. Every prefix has one, because no section has the number 255. */
+  get #end(): Buffer {
+    return endOfPrefix(this.#prefix)!;
+  }
+
+  #keyOf(name: Buffer): Buffer {
+    return name.length === 0 ? this.#prefix : concatBytes(this.#prefix, name);
+  }
+
+  /** The records whose names begin with this, named without it. */
+  part(beginning: Buffer): Section {
+    const whole = this.#beginning.length === 0 ? beginning : concatBytes(this.#beginning, beginning);
+    return new Section(this.#owner, this.#number, whole);
+  }
+
+  /** Also of an element that has expired. */
+  get(name: Buffer): EngineRecord | undefined {
+    return isTooLong(name) ? undefined : this.#records.read(this.#keyOf(name));
+  }
+
+  has(name: Buffer): boolean {
+    return !isTooLong(name) && this.#records.has(this.#keyOf(name));
+  }
+
+  /** Names have a greatest length, which `validate` of the command must check (`refusalOfNames`). */
+  put(name: Buffer, value: Buffer = NOTHING, expiresAtMs = 0): void {
+    if (isTooLong(name)) throw NAME_TOO_LONG;
+    const owner = this.#owner;
+    if (owner.inline !== undefined) {
+      if (expiresAtMs === 0 && owner.inline.tryWrite(this.#keyOf(name), value)) return;
+      owner.spill();
+    }
+    owner.elements.write(this.#keyOf(name), value, expiresAtMs);
+  }
+
+  /** False: there was none. */
+  remove(name: Buffer): boolean {
+    return !isTooLong(name) && this.#records.erase(this.#keyOf(name));
+  }
+
+  /** Removes the records from `from` to before `to`, or all, in a time that does not grow with their number. These names must not be used again. */
+  discard(from: Buffer = NOTHING, to?: Buffer): void {
+    invariant(!this.isInline, 'only streams discard ranges, and they are never inline');
+    const [start, end] = [this.#keyOf(from), to === undefined ? this.#end : this.#keyOf(to)];
+    this.#owner.elements.discardRange(
+      this.#owner.slot,
+      start,
+      end,
+      this.#records.rankOf(end) - this.#records.rankOf(start),
+    );
+  }
+
+  /** Number of records. */
+  get size(): number {
+    return this.#records.rankOf(this.#end) - this.#records.rankOf(this.#prefix);
+  }
+
+  /** Number of names before this one, which need not be there. */
+  rankOf(name: Buffer): number {
+    return this.#records.rankOf(this.#keyOf(name)) - this.#records.rankOf(this.#prefix);
+  }
+
+  /** Returns the name that has this number of others between `from` and itself, or undefined when there are fewer names. */
+  nameAt(rank: number, from: Buffer = NOTHING): Buffer | undefined {
+    const key = this.#records.keyAt(this.#owner.slot, this.#records.rankOf(this.#keyOf(from)) + rank);
+    return key !== undefined && countSharedBytes(key, this.#prefix) === this.#prefix.length
+      ? this.#nameIn(key)
+      : undefined;
+  }
+
+  #nameIn(key: Buffer): Buffer {
+    return key.subarray(this.#prefix.length);
+  }
+
+  /**
+   * Visits names from `from` on to before `to`, or to the end; `isReverse`: the last one first. The visitor returns false to stop, and must not
+   * change the collection.
+   */
+  walk(
+    visitor: (name: Buffer) => boolean,
+    { from = NOTHING, to, isReverse = false }: WalkOptions = {},
+  ): void {
+    const end = to === undefined ? this.#end : this.#keyOf(to);
+    this.#records.walkKeys(this.#owner.slot, this.#keyOf(from), end, isReverse, (key) =>
+      visitor(this.#nameIn(key)),
+    );
+  }
+
+  /** Up to `limit` names. */
+  names(limit = Number.POSITIVE_INFINITY, options: WalkOptions = {}): Buffer[] {
+    const names: Buffer[] = [];
+    if (limit > 0) this.walk((name) => names.push(name) < limit, options);
+    return names;
+  }
+}
+
+interface WalkOptions {
+  readonly from?: Buffer;
+  readonly to?: Buffer | undefined;
+  readonly isReverse?: boolean;
+}
