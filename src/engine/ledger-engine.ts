@@ -39,6 +39,9 @@ import type {
 /** A value of at least this size that was read from disk is shared between its readers. */
 const SHARED_VALUE_BYTES = 64 * 1024;
 
+/** Up to this size, computing the summary of a record that was just read is much cheaper than reading it again. */
+const MAX_SUMMARIZED_BYTES = 256;
+
 /** The last large value that came from disk. */
 interface LastRead {
   readonly token: number;
@@ -46,6 +49,13 @@ interface LastRead {
   readonly value: WeakRef<Buffer>;
   readonly version: number;
   readonly expiresAtMs: number;
+}
+
+/** What the disk has under a key. */
+interface Lookup {
+  readonly token: number;
+  readonly key: Buffer;
+  readonly summary: RecordSummary | undefined;
 }
 
 export interface LedgerEngineOptions {
@@ -72,9 +82,8 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   #isRecounted = false;
   /** One request may ask for a value a thousand times, and the disk store copies it each time. */
   #lastRead: LastRead | undefined;
-  /** The last key that the disk did not have. A command looks a new key up before it writes it, and the write would do so again. */
-  #missedKey: Buffer | undefined;
-  #missedToken = 0;
+  /** A command looks a key up before it writes it, and the write would ask the disk again. */
+  #lastLookup: Lookup | undefined;
   // Digest and bytes of the present record of the key being written, as `put` or `findPresent` found it.
   #presentDigest = 0;
   #presentBytes = 0;
@@ -170,21 +179,16 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   #readRecord(token: number, key: Buffer): EngineRecord | undefined {
     try {
       const record = this.#disk.get(token, key);
-      if (record !== undefined) return record;
-      if (this.#mayBeHidden(token, key)) this.#disk.checkAbsence?.(token, key);
-      this.#noteMiss(token, key);
-      return undefined;
+      if (record === undefined && this.#mayBeHidden(token, key)) this.#disk.checkAbsence?.(token, key);
+      if (record === undefined || key.length + record.value.length <= MAX_SUMMARIZED_BYTES)
+        this.#lastLookup = { token, key: sliceBytes(key), summary: record && summarize(key, record) };
+      return record;
     } catch (error) {
       if (!(error instanceof RecordDamaged)) throw error;
       this.#noteDamaged(error);
       if (this.#isExpendable) return undefined;
       throw error;
     }
-  }
-
-  #noteMiss(token: number, key: Buffer): void {
-    this.#missedToken = token;
-    this.#missedKey = sliceBytes(key);
   }
 
   /** Returns whether damage may hide this key, which the disk has not found. */
@@ -196,15 +200,11 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
 
   /** The summary of a record. Also undefined when its head is damaged, since nothing is known of it then. */
   #readSummary(token: number, key: Buffer): RecordSummary | undefined {
-    if (
-      token === this.#missedToken &&
-      this.#missedKey !== undefined &&
-      compareBytes(key, this.#missedKey) === 0
-    )
-      return undefined;
+    const last = this.#lastLookup;
+    if (last?.token === token && compareBytes(key, last.key) === 0) return last.summary;
     try {
       const summary = this.#disk.summary(token, key);
-      if (summary === undefined) this.#noteMiss(token, key);
+      this.#lastLookup = { token, key: sliceBytes(key), summary };
       return summary;
     } catch (error) {
       if (!(error instanceof RecordDamaged)) throw error;
@@ -216,6 +216,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
 
   readonly #noteDamaged = (damaged: RecordDamaged): void => {
     const { token, key, version } = damaged;
+    this.#lastLookup = undefined;
     if (!this.#isExpendable) {
       if (!this.#hasFreeTokens && !isKeyWhole(damaged, this.#places))
         throw new QuoinError('CHECKPOINT_DAMAGED', `a key is damaged on the disk: ${damaged.message}`);
@@ -531,13 +532,19 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
 
   writtenBack(): void {
     this.#lastRead = undefined;
-    this.#missedKey = undefined;
+    this.#lastLookup = undefined;
     this.#ledger.writtenBack();
   }
 }
 
 function recordOf(generation: LedgerGeneration, reference: number): EngineRecord | undefined {
   return generation.table.isTombstone(reference) ? undefined : generation.table.record(reference);
+}
+
+function summarize(key: Buffer, { value, version, expiresAtMs }: EngineRecord): RecordSummary {
+  const checksum = recordChecksum(key, value);
+  const digest = recordDigest(checksum, key.length, version, expiresAtMs);
+  return { digest, dataBytes: key.length + value.length, version, expiresAtMs, checksum };
 }
 
 function statisticsNote(page: number): string {

@@ -21,13 +21,14 @@ import { checkHeader, checkPage, Damage, HEADER_BYTES, readPage, type Tree, Tree
 /** Branch pages kept until the next commit: 16 MiB. */
 const MAX_BRANCHES = 4096;
 
-/** Keys from the first up to (not including) the second are in one leaf. */
-interface LeafKeys {
+/** A branch directly above leaves. It leads to the keys from `from` to before `to`. */
+interface LeafParent {
   readonly database: string;
+  readonly page: TreePage;
   readonly from: Buffer | undefined;
   readonly to: Buffer | undefined;
-  /** Were the leaves beside it checked too? */
-  readonly isForRemoval: boolean;
+  /** For each leaf, 1 once its header has been checked. */
+  readonly checked: Uint8Array;
 }
 
 export class PageSearch {
@@ -38,8 +39,10 @@ export class PageSearch {
   #head: Head | undefined;
   #trees: ReadonlyMap<string, Tree> = new Map();
   readonly #branches = new Map<number, TreePage>();
-  /** The last leaf whose headers were checked. */
-  #lookedAt: LeafKeys | undefined;
+  /** Writes come in the order of their keys, so the next one is usually below the same branch. */
+  #parent: LeafParent | undefined;
+  /** The last root that is a leaf and has been checked. */
+  #checkedRoot: Tree | undefined;
 
   constructor(disk: Disk, directory: string) {
     this.#disk = disk;
@@ -49,7 +52,8 @@ export class PageSearch {
   committed(): void {
     this.#head = undefined;
     this.#branches.clear();
-    this.#lookedAt = undefined;
+    this.#parent = undefined;
+    this.#checkedRoot = undefined;
   }
 
   /**
@@ -65,7 +69,6 @@ export class PageSearch {
    * is damaged.
    */
   requireHeaders(database: string, storedKey: Buffer, isRemoval: boolean): void {
-    if (this.#isLookedAt(database, storedKey, isRemoval)) return;
     this.#reporting(() => this.#requireHeaders(database, storedKey, isRemoval));
   }
 
@@ -81,38 +84,39 @@ export class PageSearch {
     }
   }
 
-  #isLookedAt(database: string, storedKey: Buffer, isRemoval: boolean): boolean {
-    const leaf = this.#lookedAt;
-    if (leaf === undefined || leaf.database !== database || (isRemoval && !leaf.isForRemoval)) return false;
-    return (
-      (leaf.from === undefined || compareBytes(storedKey, leaf.from) >= 0) &&
-      (leaf.to === undefined || compareBytes(storedKey, leaf.to) < 0)
-    );
-  }
-
   #requireHeaders(database: string, storedKey: Buffer, isRemoval: boolean): void {
     const head = this.#newestHead();
     const tree = this.#trees.get(database);
     if (head === undefined || tree === undefined) return;
-    let number = tree.root;
-    let keys: LeafKeys = { database, from: undefined, to: undefined, isForRemoval: isRemoval };
-    for (let level = 1; level < tree.depth; level++) {
-      const page = this.#branch(head, tree, number);
-      const index = page.childIndexOf(storedKey);
-      // After a removal the leaf may be merged with an adjacent one.
-      if (isRemoval && level === tree.depth - 1)
-        for (const beside of [index - 1, index + 1])
-          if (beside >= 0 && beside < page.nodeCount) this.#checkLeaf(head, tree, page.child(beside));
-      keys = {
-        database,
-        from: index === 0 ? keys.from : page.key(index),
-        to: index + 1 < page.nodeCount ? page.key(index + 1) : keys.to,
-        isForRemoval: isRemoval,
-      };
-      number = page.child(index);
+    if (tree.depth <= 1) {
+      if (this.#checkedRoot !== tree) this.#checkLeaf(head, tree, tree.root);
+      this.#checkedRoot = tree;
+      return;
     }
-    this.#checkLeaf(head, tree, number);
-    this.#lookedAt = keys;
+    if (this.#parent === undefined || !leadsTo(this.#parent, database, storedKey))
+      this.#parent = this.#findParent(head, tree, database, storedKey);
+    const { page, checked } = this.#parent;
+    const index = page.childIndexOf(storedKey);
+    // After a removal the leaf may be merged with an adjacent one.
+    const reach = isRemoval ? 1 : 0;
+    const last = Math.min(index + reach, page.nodeCount - 1);
+    for (let leaf = Math.max(0, index - reach); leaf <= last; leaf++) {
+      if (checked[leaf] === 0) this.#checkLeaf(head, tree, page.child(leaf));
+      checked[leaf] = 1;
+    }
+  }
+
+  #findParent(head: Head, tree: Tree, database: string, storedKey: Buffer): LeafParent {
+    let page = this.#branch(head, tree, tree.root);
+    let from: Buffer | undefined;
+    let to: Buffer | undefined;
+    for (let level = 2; level < tree.depth; level++) {
+      const index = page.childIndexOf(storedKey);
+      if (index > 0) from = page.key(index);
+      if (index + 1 < page.nodeCount) to = page.key(index + 1);
+      page = this.#branch(head, tree, page.child(index));
+    }
+    return { database, page, from, to, checked: new Uint8Array(page.nodeCount) };
   }
 
   #branch(head: Head, tree: Tree, number: number): TreePage {
@@ -175,6 +179,14 @@ export class PageSearch {
     this.#file?.close();
     this.#file = undefined;
   }
+}
+
+function leadsTo(parent: LeafParent, database: string, storedKey: Buffer): boolean {
+  return (
+    parent.database === database &&
+    (parent.from === undefined || compareBytes(storedKey, parent.from) >= 0) &&
+    (parent.to === undefined || compareBytes(storedKey, parent.to) < 0)
+  );
 }
 
 function checkedPage(head: Head, tree: Tree, number: number, isLeaf: boolean): TreePage {
