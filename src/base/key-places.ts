@@ -56,9 +56,9 @@ export class KeyPlaces {
 
   /** The token of the key in bytes [start, end). */
   tokenOf(bytes: Uint8Array, start = 0, end = bytes.length): number {
-    return this.#slot === NO_SLOT
-      ? tokenOf(bytes, start, end)
-      : firstTokenOfSlot(this.slotOf(bytes, start, end)) + hash32(bytes, start, end) * 4;
+    if (this.#slot === NO_SLOT) return tokenOf(bytes, start, end);
+    const hash = this.areTogether ? hash32(bytes, start, end) : hashElementKey(bytes, start, end);
+    return firstTokenOfSlot(this.slotOf(bytes, start, end)) + hash * 4;
   }
 
   /** No key has a lower token. */
@@ -70,6 +70,27 @@ export class KeyPlaces {
 /** A damaged key may begin with anything. */
 function slotInKey(bytes: Uint8Array, start: number): number {
   return ((bytes[start]! << 8) | bytes[start + 1]!) % SLOT_COUNT;
+}
+
+/** The three highest bits of a collection's id when its elements are clustered. No id of level 1 has them. @level 2 */
+export const CLUSTERED_ID = 0x20;
+const ID_KIND_MASK = 0xe0;
+const CLUSTER_DISTANCE = 2 ** 28;
+
+/**
+ * Returns the 32 bits that locate an element within its slot. In a clustered collection, keys that differ only in their last byte get
+ * adjacent tokens, so neighbours in a list or a stream share a page on disk (docs/decisions/clustered-elements.md).
+ *
+ * A cluster has at most 31 keys, because the index in memory probes past them one by one. Every byte of the key still affects the
+ * result, so a token still reveals a damaged key.
+ */
+export function hashElementKey(bytes: Uint8Array, start = 0, end = bytes.length): number {
+  const idAt = start + SLOT_BYTES;
+  if (idAt >= end || (bytes[idAt]! & ID_KIND_MASK) !== CLUSTERED_ID) return hash32(bytes, start, end);
+  const last = bytes[end - 1]!;
+  // Stream ids count in steps of 1 and list positions in steps of 16, so the multiples of 16 all join the first cluster.
+  const cluster = last % 16 === 0 ? 0 : last >>> 4;
+  return (hash32(bytes, start, end - 1) + cluster * CLUSTER_DISTANCE + last) >>> 0;
 }
 
 /** The beginning of all keys that live by prefix in this slot. */

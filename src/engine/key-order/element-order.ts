@@ -6,7 +6,7 @@
  *
  * Invariant: the order has exactly the keys of its engine.
  */
-import { slotPrefix } from '../../base/key-places.js';
+import { hashElementKey, slotPrefix } from '../../base/key-places.js';
 import { type KeyRange, rangeBefore } from '../../base/key-range.js';
 import { encodeLatin1 } from '../../base/short-bytes.js';
 import type { Engine, KeyRanks, OrderVisitor } from '../types.js';
@@ -54,6 +54,10 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
   /** Sorted keys visit each page once, also in a tree that is larger than the cache. */
   #addAll(keys: string[]): void {
     for (const key of keys.sort()) super.add(encodeLatin1(key));
+  }
+
+  protected override hashKey(key: Buffer): number {
+    return hashElementKey(key);
   }
 
   protected override clearOne(slot: number): void {

@@ -101,6 +101,11 @@ export class KeyOrder implements OrderedKeys {
     this.#builtTo = 0;
   }
 
+  /** Returns the part of a key's token that locates it within its slot. */
+  protected hashKey(key: Buffer): number {
+    return hash32(key);
+  }
+
   /** Adds the next keys, in the order of their tokens. */
   #build(): void {
     if (this.#builtTo === 0) this.tree.begin();
@@ -118,7 +123,7 @@ export class KeyOrder implements OrderedKeys {
     });
     for (const { token, key } of keys) {
       // The scan does not verify keys, and `excludes` relies on them. Reading the record reports a key that damage has changed.
-      if (hash32(key) * 4 !== token % TOKENS_PER_SLOT) wholeRecord(this.#engine, token, key);
+      if (this.hashKey(key) * 4 !== token % TOKENS_PER_SLOT) wholeRecord(this.#engine, token, key);
       this.tree.add(key);
     }
     this.#builtTo = reached;

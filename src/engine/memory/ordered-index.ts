@@ -35,8 +35,10 @@ import {
 
 /** A segment of more than one slot splits beyond this. */
 const SPLIT_ENTRIES = 2048;
-/** An insertion that would move more entries than this splits or regrows the segment. */
+/** An insertion that would move more entries than this splits a segment of several slots. */
 const MAX_SHIFT = 256;
+/** A segment of one slot regrows beyond this. Clustered elements share a home position, so their runs are 16 times as long as others. */
+const MAX_SHIFT_IN_SLOT = 16 * MAX_SHIFT;
 const MAX_LOAD = 0.8;
 /** A segment emptier than this is laid out again, smaller. */
 const MIN_LOAD = 0.25;
@@ -197,11 +199,9 @@ export class OrderedIndex {
     while (entries[gap + 1] !== 0) gap += 2;
     // The last position stays empty.
     if (gap + 2 >= entries.length) return 'tail';
-    if (gap - at > MAX_SHIFT * 2) {
-      if (segment.depth > 0) return 'large';
-      // Keys with almost equal hashes cannot be spread further: moving many entries is then the better choice.
-      if (segment.count * 4 > segment.capacity) return 'crowded';
-    }
+    if (segment.depth > 0 && gap - at > MAX_SHIFT * 2) return 'large';
+    // Keys with almost equal hashes cannot be spread further: moving many entries is then the better choice.
+    if (gap - at > MAX_SHIFT_IN_SLOT * 2 && segment.count * 4 > segment.capacity) return 'crowded';
     if (gap > at) entries.copyWithin(at + 2, at, gap);
     entries[at] = tagOf(segment, token);
     entries[at + 1] = reference;

@@ -14,10 +14,12 @@
  *
  * An id is the version of the command that has created the collection, and a number among those that the same command has created. The
  * pieces of a string (`pieces/pieced-string.ts`) have an id whose highest bit is set, which no version reaches. A restored
- * collection has a random id with the next bit set.
+ * collection has a random id with the next bit set. From level 2 on, a command sets the third bit, which clusters the elements on disk
+ * (`base/key-places.ts`).
  */
+import { CLUSTERED_ID } from '../../base/key-places.js';
 import { type KeyRange, rangeOf } from '../../base/key-range.js';
-import { copyBytes } from '../../base/short-bytes.js';
+import { copyBytes, sliceBytes } from '../../base/short-bytes.js';
 
 /** 10 bytes. */
 export type CollectionId = Buffer;
@@ -43,6 +45,13 @@ export function newCollectionId(version: number, slot: number, number: number): 
   id.writeUInt32BE(version % 2 ** 32, 3);
   id.writeUIntBE((slot * NUMBERS_PER_SLOT + number) % 2 ** 24, 7, 3);
   return id;
+}
+
+/** Returns a new id with the mark that gives neighbouring elements adjacent tokens. */
+export function toClusteredId(id: CollectionId): CollectionId {
+  const clustered = sliceBytes(id);
+  clustered[0]! |= CLUSTERED_ID;
+  return clustered;
 }
 
 const OF_PIECES = 0x80;

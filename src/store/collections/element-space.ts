@@ -32,11 +32,14 @@ import {
   leftOverKey,
   newCollectionId,
   ownerKey,
+  toClusteredId,
 } from './element-keys.js';
 import type { Elements } from './elements.js';
 import { Garbage, SLICE } from './garbage.js';
 import { headIn, piecesIn, storedHead } from './stored-value.js';
 
+/** From this level on the elements of a new collection are clustered. */
+const CLUSTERED_LEVEL = 2;
 /** Elements that are removed with their collection. */
 const FEW = 16;
 /** Elements of a discarded range that are removed at once. */
@@ -67,7 +70,8 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
 
   newId(slot: number): CollectionId {
     if (this.#created.version !== this.version) this.#created = { version: this.version, count: 0 };
-    return newCollectionId(this.version, slot, this.#created.count++);
+    const id = newCollectionId(this.version, slot, this.#created.count++);
+    return this.#owner.level >= CLUSTERED_LEVEL ? toClusteredId(id) : id;
   }
 
   // Single elements. Expired ones are returned as well: their type knows what has to follow.
