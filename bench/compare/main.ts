@@ -30,6 +30,7 @@ class Comparison implements Run {
   readonly #args: readonly string[];
   readonly #figures: Record<string, unknown> = {};
   readonly #missing: string[] = [];
+  readonly #skipped: string[] = [];
 
   constructor(options: CompareOptions, args: readonly string[]) {
     const systems = new Set<SystemName>();
@@ -51,12 +52,17 @@ class Comparison implements Run {
     for (const part of parts)
       if (this.options.only.has(part.name))
         await this.attempt(part.name, async () => {
+          const reason = part.findReasonToSkip?.();
+          if (reason !== undefined) {
+            this.#skipped.push(`${part.name}: skipped, because ${reason}`);
+            return;
+          }
           const missing = describeMissing(part.packages?.(this.options) ?? []);
           if (missing !== undefined) throw new Error(missing);
           this.say(`${part.name} ...`);
           this.#keep({ [part.name]: await part.measure(this) });
         });
-    const results = resultsOf(this.#args, this.#figures, this.#missing);
+    const results = resultsOf(this.#args, this.#figures, [...this.#missing, ...this.#skipped]);
     const { format } = this.options;
     process.stdout.write(`${format === 'json' ? JSON.stringify(results) : renderResults(results, format)}\n`);
     return this.#missing.length === 0 ? 0 : 1;

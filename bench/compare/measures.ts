@@ -13,7 +13,7 @@ export interface ThroughputMeasure {
 
 const EVENTUAL: readonly SystemName[] = ['eventual-r1w1', 'eventual-r2w2'];
 const PIPELINED: readonly SystemName[] = ['quoin', ...EVENTUAL, 'redis-cluster', 'redis-replicated', 'bare'];
-const EVERYONE: readonly SystemName[] = [...PIPELINED, 'etcd', 'nats'];
+const EVERYONE: readonly SystemName[] = [...PIPELINED, 'quoin-default', 'etcd', 'nats'];
 const SCRIPT = { operation: 'script', clients: 64, valueBytes: 64, pipeline: 1 } as const;
 const SCRIPTED: readonly SystemName[] = ['quoin', 'redis-replicated'];
 

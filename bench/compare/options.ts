@@ -40,6 +40,12 @@ export interface CompareOptions {
   readonly machines?: Machines | undefined;
   /** Duration of each load of the evaluation, the optimizations and the limits. */
   readonly loadMs: number;
+  /** Duration of each load of `strings`, `types`, `sizes` and `valkey`. */
+  readonly seconds: number;
+  /** `storage.checkpointInterval` of Quoin's nodes in `types` and `sizes`. */
+  readonly checkpointSeconds: number;
+  /** Number of keys, fields or members that the loads of `strings`, `types` and `valkey` overwrite. */
+  readonly overwrittenKeys: number;
   /** Directory for the results. Absent: they are only printed. */
   readonly results: string | undefined;
   /** Duration of each measurement of `client` and `grpc`. */
@@ -55,7 +61,7 @@ export interface CompareOptions {
   readonly movingKeys: number;
   /** Number of keys that the measure `engines` writes to each node. */
   readonly engineKeys: number;
-  /** Elements of each large collection of the measure `types`. */
+  /** Elements of each large collection of the measures `sizes` and `footprint`. */
   readonly typeElements: number;
   readonly growth: GrowthOptions;
   readonly scale: ScaleOptions;
@@ -83,6 +89,9 @@ docs/benchmarks.md is written: see bench/README.md.
   --requests N        requests of a run (default 200000; four times as many when pipelined); more where that took less than
                       ten seconds, unless --quick or without a warm-up
   --warm-up N         requests of each kind before any are counted (default: as many as are counted; 0: none)
+  --seconds N         duration of each load of strings, types, sizes and valkey (default 10)
+  --checkpoint-interval N
+                      seconds between Quoin's checkpoints in types and sizes (default: as long as a load)
   --only LIST         of: ${MEASURE_NAMES.join(',')};
                       evaluation: ${MEASURE_SETS.evaluation!.join(',')}
                       scripts: ${MEASURE_SETS.scripts!.join(',')}
@@ -99,7 +108,7 @@ docs/benchmarks.md is written: see bench/README.md.
   --json              all figures as one line of JSON
   --markdown          the tables as Markdown
 
-Clients, value size and key space are fixed: 256 clients, 64 bytes, 100000 keys (repair: 20000, 4000 when quick).`;
+Clients, value size and key space are fixed for each measure; most have 256 clients, 64 bytes and 100000 keys.`;
 
 /** Undefined: the option was not given. */
 function sizes(text: string | boolean | undefined): number[] | undefined {
@@ -129,6 +138,8 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
         rounds: { type: 'string' },
         requests: { type: 'string' },
         'warm-up': { type: 'string' },
+        seconds: { type: 'string' },
+        'checkpoint-interval': { type: 'string' },
         only: { type: 'string' },
         systems: { type: 'string' },
         keys: { type: 'string' },
@@ -186,10 +197,14 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
           basePort: count('base-port', 7001),
         };
   const requests = count('requests', quick ? 20_000 : 200_000);
+  const seconds = count('seconds', quick ? 1 : 10);
   return {
     only: measures(values.only),
     machines,
     loadMs: quick ? 1000 : 3000,
+    seconds,
+    checkpointSeconds: count('checkpoint-interval', seconds),
+    overwrittenKeys: quick ? 10_000 : 100_000,
     // An installed package has no place for them.
     results: text('results') ?? (quick || !existsSync(RESULTS_DIRECTORY) ? undefined : RESULTS_DIRECTORY),
     systems: list('systems', SYSTEM_NAMES),

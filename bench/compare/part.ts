@@ -19,6 +19,8 @@ export interface Part<Figures = unknown> {
   readonly systems?: readonly SystemName[];
   /** Further Debian packages that it needs. */
   packages?(options: CompareOptions): readonly string[];
+  /** Returns why the part is left out on this machine, if it is. That is not a failure, and its stored results stay. */
+  findReasonToSkip?(): string | undefined;
   /** `Figures` are stored as JSON. */
   measure(run: Run): Promise<Figures>;
   tables(figures: Figures): readonly Table[];

@@ -7,6 +7,7 @@ import { EVALUATION } from '../evaluation/evaluation.js';
 import { startEtcdFailover } from '../failover/etcd.js';
 import { failoverTable, measureFailover, type Outages } from '../failover/failover.js';
 import { startQuoinFailover } from '../failover/quoin.js';
+import { footprint } from '../footprint/footprint.js';
 import { type GrowthFigures, growthTable, measureGrowth } from '../growth/growth.js';
 import { limitsTable, measureLimits } from '../limits/limits.js';
 import { measureMoving, movingTable } from '../moving/moving.js';
@@ -18,7 +19,10 @@ import { measureSlowReplica } from '../repair/slow-replica.js';
 import { measureScale, type ScaleFigures, scaleTable } from '../scale/scale.js';
 import { measureTlsRates, tlsRatesTable } from '../security/tls-rates.js';
 import { measureUserRates, userRatesTable } from '../security/user-rates.js';
+import { strings } from '../strings/strings.js';
+import { sizes } from '../types/sizes.js';
 import { types } from '../types/types.js';
+import { valkey } from '../valkey/valkey.js';
 import type { Part } from './part.js';
 import { memoryEngine, simulator } from './programs.js';
 
@@ -74,7 +78,11 @@ export const failover = part({
 
 export const PARTS = [
   limits,
+  strings,
   types,
+  sizes,
+  valkey,
+  footprint,
   ...EVALUATION,
   optimizations,
   repair,

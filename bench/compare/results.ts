@@ -20,7 +20,7 @@ export interface Results {
   readonly command: string;
   /** By the name of the part, or of a measure of throughput. */
   readonly figures: Readonly<Record<string, unknown>>;
-  /** What failed, with the reasons. */
+  /** What failed or was skipped, with the reasons. */
   readonly missing: readonly string[];
 }
 

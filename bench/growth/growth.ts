@@ -3,16 +3,15 @@
  * size the benchmark measures the cost of a new key and of an update, the memory of the process and the size of its directory
  * after everything has been written back, and the time that a killed process needs until it answers again.
  */
-import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
 import { type BucketEngine, ENGINES } from '../../src/engine/engines.js';
 import { type Table, thousands } from '../compare/table.js';
 import { encodeRequest, LoadConnection } from '../load/connection.js';
 import { freeBasePort, quoinPortOffsets } from '../support/ports.js';
-import { type RunningProcess, startProcess } from '../support/processes.js';
+import type { RunningProcess } from '../support/processes.js';
+import { sumFileBytes, waitUntilIdle } from '../support/resting.js';
 import { memoryOf, processorSeconds, startSingleNode, untilAnswer } from '../support/single-node.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
-import { waitFor } from '../support/wait.js';
+import { startSingleRedis } from '../systems/redis.js';
 
 const KEY_BYTES = 16;
 const VALUE = Buffer.alloc(64, 'x');
@@ -26,8 +25,6 @@ const SENT_AT_ONCE = 256;
 const UPDATES = 1_000_000;
 const PATIENCE_MS = 600_000;
 const MAX_REFUSED_SHARE = 0.05;
-/** An idle node returns memory in two steps, ten seconds apart. */
-const QUIET_LOOKS = 4;
 
 export interface GrowthFigures {
   readonly system: string;
@@ -82,14 +79,7 @@ function quoinWith(engine: string, checkpointMs: number): GrowingSystem {
   };
 }
 
-const REDIS: GrowingSystem = {
-  name: 'redis, append-only file',
-  start: (directory, port) =>
-    startProcess('redis-server', [
-      ...['--port', String(port), '--bind', '127.0.0.1', '--dir', directory],
-      ...['--save', '', '--appendonly', 'yes', '--appendfsync', 'always'],
-    ]),
-};
+const REDIS: GrowingSystem = { name: 'redis, append-only file', start: startSingleRedis };
 
 const keyOf = (number: number): string => `key:${String(number).padStart(KEY_BYTES - 4, '0')}`;
 
@@ -144,31 +134,6 @@ async function write(
   return { done: answered - refused, refused };
 }
 
-/** Sparse parts of files do not count. */
-function sizeOf(directory: string): number {
-  let bytes = 0;
-  for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }))
-    bytes += statSync(join(directory, name), { throwIfNoEntry: false })?.blocks ?? 0;
-  return bytes * 512;
-}
-
-/** Waits until nothing has changed for a while, so that all data has been written back and the process has returned unused memory. */
-async function settle(directory: string, pid: number, restMs: number): Promise<void> {
-  let before = '';
-  let same = 0;
-  await waitFor(
-    'a node that rests',
-    PATIENCE_MS,
-    () => {
-      const now = `${sizeOf(directory)} ${Math.round(memoryOf(pid) / 2 ** 24)}`;
-      same = now === before ? same + 1 : 0;
-      before = now;
-      return same >= QUIET_LOOKS ? true : undefined;
-    },
-    restMs,
-  );
-}
-
 async function measureWrites(
   running: RunningProcess,
   writeAll: () => Promise<WriteCounts>,
@@ -202,9 +167,9 @@ async function measureSystem(
       keys += inserts.counts.done;
       const scattered = (): string => keyOf(Math.floor(Math.random() * keys));
       const updates = await measureWrites(running, () => write(port, Math.min(keys, UPDATES), scattered));
-      await settle(directory.path, running.pid, restMs);
+      await waitUntilIdle(directory.path, running.pid, restMs);
       const memoryBytes = memoryOf(running.pid);
-      const fileBytes = sizeOf(directory.path);
+      const fileBytes = sumFileBytes(directory.path);
       await running.stop('SIGKILL');
       const killed = performance.now();
       running = await system.start(directory.path, port);

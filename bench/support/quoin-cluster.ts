@@ -169,6 +169,14 @@ export class QuoinCluster {
     return range && this.nodes.find((node) => portOf(node.resp) === portOf(range.leader));
   }
 
+  /** Returns the Redis port of the leader of `default`, if its keys live together: all slots then name that leader. */
+  async findLeaderPort(): Promise<number> {
+    const leader = await waitFor('a leader of the bucket default', CHANGE_TIMEOUT_MS, () =>
+      this.leaderOfSlot(0),
+    );
+    return portOf(leader.resp);
+  }
+
   /** Returns the process that serves a node's port at present, which differs from the first one after a restart. */
   async pidOf(node: ClusterNode): Promise<number> {
     const pid = Number(await infoField(portOf(node.resp), 'server', 'process_id'));

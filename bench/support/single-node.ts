@@ -61,8 +61,13 @@ export function processorSeconds(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) / CLOCK_TICKS_A_SECOND;
 }
 
-/** Returns the private memory of a process. */
-export function memoryOf(pid: number): number {
-  const [, kilobytes] = /RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8')) ?? [];
-  return Number(kilobytes) * 1024;
+function readStatusBytes(pid: number, field: string): number {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+  return Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1]) * 1024;
 }
+
+/** Returns the private memory of a process. */
+export const memoryOf = (pid: number): number => readStatusBytes(pid, 'RssAnon');
+
+/** Returns the private memory of a process together with the pages of files that it has mapped. */
+export const readResidentBytes = (pid: number): number => readStatusBytes(pid, 'VmRSS');

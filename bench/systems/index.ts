@@ -2,12 +2,13 @@
 import { bare } from './bare.js';
 import { etcd } from './etcd.js';
 import { nats } from './nats.js';
-import { eventualOne, eventualTwo, quoin } from './quoin.js';
+import { eventualOne, eventualTwo, quoin, quoinDefault } from './quoin.js';
 import { redisCluster, redisReplicated } from './redis.js';
 import type { System } from './system.js';
 
 export const SYSTEMS: readonly System[] = [
   quoin,
+  quoinDefault,
   eventualOne,
   eventualTwo,
   etcd,

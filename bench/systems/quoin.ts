@@ -1,7 +1,7 @@
 /**
- * Quoin in three variants: a bucket of raft replication on disk whose keys are spread over all groups, where a majority syncs each write
- * before the answer (unless `--sync` says otherwise), and an eventual bucket in memory with three copies, where either one or two
- * replicas take part in each read and write.
+ * Quoin in four variants. Two have a bucket of raft replication on disk, where a majority syncs each write before the answer (unless
+ * `--sync` says otherwise): its keys are spread over all groups, or live together as they do by default. Two have an eventual bucket in
+ * memory with three copies, where either one or two replicas take part in each read and write.
  */
 import { slotOf } from '../../src/base/slots.js';
 import type { SyncMode } from '../../src/log/types.js';
@@ -29,6 +29,22 @@ export const quoin: System = {
   packages: ['redis-tools'],
   start: async (sync) =>
     running(await QuoinCluster.start({ args: [...SPREAD_KEYS, '--set', `storage.sync=${sync}`] })),
+};
+
+export const quoinDefault: System = {
+  name: 'quoin-default',
+  description:
+    '3 nodes, the bucket default with its keys together, linearizable, a majority has synced before the answer',
+  packages: ['redis-tools'],
+  start: async (sync) => {
+    const cluster = await QuoinCluster.start({ args: ['--set', `storage.sync=${sync}`] });
+    return {
+      // One leader serves all keys, so clients that know the cluster connect to it alone.
+      run: async (workload) =>
+        await redisBenchmark(await cluster.findLeaderPort(), { ...workload, mode: 'plain' }),
+      stop: () => cluster.stop(),
+    };
+  },
 };
 
 /** The default bucket of the preset `memory`, with its r and w changed. */

@@ -22,6 +22,7 @@ interface Servers {
 
 /** Starts three servers without data. `argsOf` returns the arguments that differ between them. */
 async function startServers(
+  program: string,
   argsOf: (index: number, basePort: number) => readonly string[],
 ): Promise<Servers> {
   const offsets = [0, 1, 2].flatMap((index) => [index, CLUSTER_BUS_OFFSET + index]);
@@ -39,7 +40,7 @@ async function startServers(
       ports.push(port);
       processes.push(
         await startProcess(
-          'redis-server',
+          program,
           [
             ...['--port', String(port), '--bind', '127.0.0.1', '--dir', directory.path, '--save', ''],
             ...['--appenddirname', `aof-${index}`, '--dbfilename', `dump-${index}.rdb`],
@@ -50,7 +51,7 @@ async function startServers(
       );
     }
     for (const port of ports)
-      await waitFor(`redis-server on port ${port} answers`, START_TIMEOUT_MS, async () =>
+      await waitFor(`${program} on port ${port} answers`, START_TIMEOUT_MS, async () =>
         (await answersPing(port)) ? true : undefined,
       );
   } catch (error) {
@@ -62,7 +63,7 @@ async function startServers(
 
 /** Also returns the port for clients. */
 export async function startRedisCluster(): Promise<RunningSystem & { readonly port: number }> {
-  const servers = await startServers((index, basePort) => [
+  const servers = await startServers('redis-server', (index, basePort) => [
     ...['--cluster-enabled', 'yes', '--cluster-config-file', `nodes-${index}.conf`, '--appendonly', 'no'],
     ...['--cluster-port', String(basePort + CLUSTER_BUS_OFFSET + index)],
   ]);
@@ -88,10 +89,14 @@ export async function startRedisCluster(): Promise<RunningSystem & { readonly po
   };
 }
 
-/** Also returns the port of the master. */
-export async function startReplicated(): Promise<RunningSystem & { readonly port: number }> {
-  const servers = await startServers((index, basePort) => [
+/** Also returns the port of the master. `program` may be another server with the options of Redis. */
+export async function startReplicated(
+  program = 'redis-server',
+): Promise<RunningSystem & { readonly port: number }> {
+  const servers = await startServers(program, (index, basePort) => [
     ...['--appendonly', 'yes', '--appendfsync', 'always'],
+    // By default the master waits five seconds for more replicas before their first sync.
+    ...['--repl-diskless-sync-delay', '0'],
     ...(index === 0 ? [] : ['--replicaof', `127.0.0.1 ${basePort}`]),
   ]);
   const port = servers.ports[0]!;
@@ -111,6 +116,14 @@ export async function startReplicated(): Promise<RunningSystem & { readonly port
     run: (workload) => redisBenchmark(port, { ...workload, mode: 'plain' }),
     stop: () => servers.stop(),
   };
+}
+
+/** Starts one server with an append-only file, and does not wait for it to answer. */
+export function startSingleRedis(directory: string, port: number): Promise<RunningProcess> {
+  return startProcess('redis-server', [
+    ...['--port', String(port), '--bind', '127.0.0.1', '--dir', directory],
+    ...['--save', '', '--appendonly', 'yes', '--appendfsync', 'always'],
+  ]);
 }
 
 export const redisCluster: System = {

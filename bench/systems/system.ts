@@ -31,6 +31,7 @@ export interface RunningSystem {
 /** In the order of their turns. */
 export const SYSTEM_NAMES = [
   'quoin',
+  'quoin-default',
   'eventual-r1w1',
   'eventual-r2w2',
   'etcd',

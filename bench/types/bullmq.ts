@@ -27,40 +27,29 @@ interface BullMqPackage {
   readonly Worker: new (name: string, work: () => Promise<void>, options: object) => JobWorker;
 }
 
-export class BullMqLoad {
-  readonly #bullmq: BullMqPackage;
-  #queues = 0;
+let queueCount = 0;
 
-  private constructor(bullmq: BullMqPackage) {
-    this.#bullmq = bullmq;
-  }
-
-  static async open(): Promise<BullMqLoad> {
-    await installPackages();
-    return new BullMqLoad(createRequire(join(PACKAGES_FOLDER, 'package.json'))('bullmq') as BullMqPackage);
-  }
-
-  /** The jobs are in the queue before the clock starts. */
-  async rateOf(port: number, workerCount: number, jobCount: number): Promise<number> {
-    const { Queue, Worker } = this.#bullmq;
-    const name = `bench-${++this.#queues}`;
-    const connection = { host: '127.0.0.1', port };
-    const queue = new Queue(name, { connection });
-    const workers = Array.from(
-      { length: workerCount },
-      () => new Worker(name, () => Promise.resolve(), { connection, autorun: false }),
-    );
-    try {
-      const job = { name: 'job', data: { to: 'ada' }, opts: { removeOnComplete: true } };
-      for (let left = jobCount; left > 0; left -= ADDED_AT_ONCE)
-        await queue.addBulk(Array.from({ length: Math.min(left, ADDED_AT_ONCE) }, () => job));
-      await Promise.all(workers.map((worker) => worker.waitUntilReady()));
-      const startedMs = performance.now();
-      await complete(workers, jobCount);
-      return (jobCount * 1000) / (performance.now() - startedMs);
-    } finally {
-      await Promise.all([queue, ...workers].map((each) => each.close()));
-    }
+/** Each call uses a new queue, whose jobs are added before the clock starts. */
+export async function measureJobRate(port: number, workerCount: number, jobCount: number): Promise<number> {
+  await installPackages();
+  const { Queue, Worker } = createRequire(join(PACKAGES_FOLDER, 'package.json'))('bullmq') as BullMqPackage;
+  const name = `bench-${++queueCount}`;
+  const connection = { host: '127.0.0.1', port };
+  const queue = new Queue(name, { connection });
+  const workers = Array.from(
+    { length: workerCount },
+    () => new Worker(name, () => Promise.resolve(), { connection, autorun: false }),
+  );
+  try {
+    const job = { name: 'job', data: { to: 'ada' }, opts: { removeOnComplete: true } };
+    for (let left = jobCount; left > 0; left -= ADDED_AT_ONCE)
+      await queue.addBulk(Array.from({ length: Math.min(left, ADDED_AT_ONCE) }, () => job));
+    await Promise.all(workers.map((worker) => worker.waitUntilReady()));
+    const startedMs = performance.now();
+    await complete(workers, jobCount);
+    return (jobCount * 1000) / (performance.now() - startedMs);
+  } finally {
+    await Promise.all([queue, ...workers].map((each) => each.close()));
   }
 }
 

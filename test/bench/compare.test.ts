@@ -1,17 +1,12 @@
 /** The comparison's parts that need no load: reading figures, statistics, tables, options, and the accounting of outages. */
-import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { listComparePackages } from '../../bench/compare/main.js';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { listComparePackages, runCompareCommand } from '../../bench/compare/main.js';
 import { MEASURE_NAMES, parseCompareOptions } from '../../bench/compare/options.js';
-import {
-  RESULTS_DIRECTORY,
-  type Results,
-  renderResults,
-  storedResult,
-  storeResults,
-} from '../../bench/compare/results.js';
+import { type Results, renderResults, storedResult, storeResults } from '../../bench/compare/results.js';
+import { type Contender, measureInRounds, paceByCount } from '../../bench/compare/rounds.js';
 import { enginesTable } from '../../bench/engines/engines.js';
 import { linesPlot, linesTable } from '../../bench/evaluation/lines.js';
 import { type Acknowledgement, measureFailover } from '../../bench/failover/failover.js';
@@ -20,6 +15,7 @@ import { measureRingLoad, ringLoadTable } from '../../bench/placement/ring-load.
 import { plot } from '../../bench/support/plot.js';
 import { parseRedisBenchmark, redisBenchmarkArgs } from '../../bench/support/redis-benchmark.js';
 import { estimate, median, percentile } from '../../bench/support/statistics.js';
+import { checkWaitAofReply } from '../../bench/valkey/durable-writes.js';
 import { renderBenchmarks } from '../../scripts/benchmark-docs.js';
 
 describe('statistics', () => {
@@ -133,6 +129,14 @@ describe('options of the comparison', () => {
       warmUpRequests: 700,
     });
     expect(parseCompareOptions(['--warm-up', '0'])).toMatchObject({ warmUpRequests: 0 });
+  });
+
+  test('checkpoints come once in each load, unless told otherwise', () => {
+    expect(parseCompareOptions(['--seconds', '4'])).toMatchObject({ seconds: 4, checkpointSeconds: 4 });
+    expect(parseCompareOptions(['--checkpoint-interval', '60'])).toMatchObject({
+      seconds: 10,
+      checkpointSeconds: 60,
+    });
   });
 
   test('runs Quoin under each storage.sync', () => {
@@ -254,27 +258,41 @@ describe('results', () => {
   test('are those of docs/benchmarks.md', () => {
     const page = readFileSync(new URL('../../docs/benchmarks.md', import.meta.url), 'utf8');
     expect(page).toBe(renderBenchmarks());
-    expect(page.split('\n').length).toBeLessThanOrEqual(81);
+    expect(page.split('\n').length).toBeLessThanOrEqual(180);
   });
 
-  test('of collections show their ratios, and fit into docs/benchmarks.md', () => {
-    const types = {
-      elements: 1_000_000,
-      quoin: { RPUSH: [20_000], 'BullMQ, 1 worker': [500, 600, 700] },
-      redis: { RPUSH: [40_000], 'BullMQ, 1 worker': [800] },
-      small: { hash: [20_000], list: [20_000] },
-      large: { hash: [18_000] },
+  test('of each subject have a section with their ratios, command and machine', () => {
+    const timing = { seconds: 5, checkpointSeconds: 5 };
+    const figures = {
+      strings: { 'quoin-default': { SET: [30_000] }, etcd: { SET: [10_000] } },
+      types: { ...timing, rates: { quoin: { XADD: [500, 700, 600] }, 'redis-replicated': { XADD: [800] } } },
+      sizes: {
+        ...timing,
+        elements: 1_000_000,
+        rates: {
+          '100 elements': { hash: [20_000], list: [20_000] },
+          '1,000,000 elements': { hash: [18_000] },
+        },
+      },
+      valkey: { valkey: 'valkey 9', rates: { quoin: { ZADD: [1200] }, 'valkey 9': { ZADD: [1000] } } },
+      footprint: {
+        elements: 1_000_000,
+        quoin: { set: { privateBytes: 70, residentBytes: 200 } },
+        redis: { set: { privateBytes: 60, residentBytes: 61 } },
+      },
     };
-    const text = renderResults({ ...results, figures: { types } }, 'markdown');
-    expect(text).toContain('| BullMQ, 1 worker | 600 | 800 | 0.75 |');
-    expect(text).toContain('| hash | 20.0 k | 18.0 k | 0.90 |\n| list | 20.0 k | – | – |');
     const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
-    cpSync(RESULTS_DIRECTORY, directory, { recursive: true });
-    storeResults({ ...results, figures: { types } }, directory);
-    const page = renderBenchmarks(directory);
-    expect(page).toContain('| quoin | 20.0 k (0.50) | 600 (0.75) | 18.0 k (0.90) | – (–) |');
-    expect(page.split('\n').length).toBeLessThanOrEqual(81);
+    storeResults({ ...results, figures }, directory);
+    const sections = renderBenchmarks(directory).split('\n## ').slice(1);
+    expect(sections).toEqual([
+      expect.stringContaining('| SET | 30.0 k | 10.0 k | 3.00 |'),
+      expect.stringContaining('| XADD | 600 | 800 | 0.75 |'),
+      expect.stringContaining('| hash | 18.0 k | 20.0 k | 0.90 |\n| list | – | 20.0 k | – |'),
+      expect.stringContaining('| ZADD | 1200 | 1000 | 1.20 |'),
+      expect.stringContaining('| set: member of 12 bytes | 70 | 200 | 61 |'),
+    ]);
+    for (const section of sections) expect(section).toContain('Measured by `npm run bench` on a machine.');
   });
 
   test('are stored part by part, and a later run replaces its own parts alone', () => {
@@ -292,6 +310,71 @@ describe('results', () => {
   });
 });
 
+describe('rounds', () => {
+  test('a load of counted operations is sized by its previous rate', async () => {
+    const counts: number[] = [];
+    const run = paceByCount(100, (count) => Promise.resolve(1000 * counts.push(count)));
+    for (const seconds of [1, 2, 3]) await run(seconds);
+    expect(counts).toEqual([100, 2000, 6000]);
+  });
+
+  test('start each system once, alternate between them, and go on after a failed load', async () => {
+    const events: string[] = [];
+    const failures: string[] = [];
+    const seconds = 7;
+    const contender = (name: string): Contender => ({
+      name,
+      seconds,
+      warmUpSeconds: 0,
+      start: () => {
+        events.push(`start ${name}`);
+        const working = (duration: number): Promise<number> =>
+          Promise.resolve(duration === seconds ? events.push(name) : 0);
+        const loads = [
+          { name: 'broken', run: () => Promise.reject(new Error('an error reply')) },
+          { name: 'SET', run: working },
+        ];
+        return Promise.resolve({ loads, stop: () => Promise.resolve(void events.push(`stop ${name}`)) });
+      },
+    });
+    const rates = await measureInRounds(
+      {
+        options: parseCompareOptions(['--rounds', '2'])!,
+        say: () => {},
+        attempt: (what, work) => work().catch(() => void failures.push(what)),
+      },
+      [contender('a'), contender('b')],
+    );
+    expect(events).toEqual(['start a', 'start b', 'a', 'b', 'a', 'b', 'stop a', 'stop b']);
+    expect(rates).toEqual({ a: { SET: [3, 5] }, b: { SET: [4, 6] } });
+    expect(failures).toContain('broken on b');
+  });
+});
+
+describe('Valkey', () => {
+  test('a write counts only when the primary and a replica have synced it', () => {
+    expect(() => checkWaitAofReply([1, 2])).not.toThrow();
+    for (const reply of [[1, 0], [0, 2], [1], 'OK'])
+      expect(() => checkWaitAofReply(reply)).toThrow('WAITAOF');
+  });
+
+  test('is skipped without its server, which is not a failure and stores nothing', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
+    vi.stubEnv('PATH', directory);
+    const output = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    onTestFinished(() => {
+      output.mockRestore();
+      vi.unstubAllEnvs();
+      rmSync(directory, { recursive: true });
+    });
+    expect(await runCompareCommand(['--only', 'valkey', '--results', directory])).toBe(0);
+    expect(output).toHaveBeenCalledWith(
+      expect.stringContaining('skipped, because valkey-server is not on the PATH'),
+    );
+    expect(storedResult('valkey', directory)).toBeUndefined();
+  });
+});
+
 describe('Debian packages', () => {
   const listFor = (line: string): string => [...listComparePackages(line.split(' '))].sort().join(' ');
   const TOOLS = 'redis-tools';
@@ -300,10 +383,11 @@ describe('Debian packages', () => {
   const ALL = `${ETCD} nats-server ${REDIS}`;
   const MEASURES_BY_PACKAGES = {
     '': 'limits groups disk latency shards optimizations repair slow-replica near grpc memory simulator ring-load scale',
-    [TOOLS]: 'set-plain get-plain set-plain-pipelined engines users tls',
-    [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types client moving',
+    [TOOLS]: 'set-plain get-plain set-plain-pipelined engines users tls sizes valkey',
+    [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types footprint client moving',
     'redis-server': 'growth',
     [`${ETCD} ${TOOLS}`]: 'failover',
+    [`${ETCD} ${REDIS}`]: 'strings',
     [ALL]: 'set get',
   };
 

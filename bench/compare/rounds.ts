@@ -1,0 +1,126 @@
+/**
+ * Measures a few systems side by side. Each is started and warmed up once. In every round each system then runs all its loads while
+ * the others are idle, so a change of the machine's speed affects all of them.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { median } from '../support/statistics.js';
+import type { Run } from './part.js';
+import { type Table, thousands } from './table.js';
+
+/** The warm-up consists of runs of at most this length, each sized by the rate of the run before it. */
+const WARM_UP_STEP_SECONDS = 1;
+/** A checkpoint begins within one interval after a write, and is spread over half an interval. */
+const INTERVALS_UNTIL_WRITTEN = 1.5;
+
+export interface Load {
+  readonly name: string;
+  /** Writes the data that the load needs, once. */
+  prepare?(): Promise<void>;
+  /** Runs for about this long, and returns the operations a second. */
+  run(seconds: number): Promise<number>;
+}
+
+export interface Contender {
+  readonly name: string;
+  /** Duration of each counted load. */
+  readonly seconds: number;
+  /** Duration of the warm-up of all loads together. */
+  readonly warmUpSeconds: number;
+  /** Whether a checkpoint begins during each load. It must then fall into this contender's loads, and not into those of the next. */
+  readonly countsCheckpoints?: boolean;
+  start(): Promise<{ readonly loads: readonly Load[]; stop(): Promise<void> }>;
+}
+
+/** Operations a second by contender and load, one for each round. */
+export type Rates = Record<string, Record<string, number[]>>;
+
+/** Adapts a load generator that takes a number of operations: each run is sized by the rate of the previous one. */
+export function paceByCount(firstCount: number, run: (count: number) => Promise<number>): Load['run'] {
+  let rate: number | undefined;
+  return async (seconds) => {
+    rate = await run(Math.max(firstCount, Math.ceil((rate ?? 0) * seconds)));
+    return rate;
+  };
+}
+
+/** Returns the loads whose data could be written. */
+async function warmUp(run: Run, contender: Contender, loads: readonly Load[]): Promise<Load[]> {
+  const prepared: Load[] = [];
+  for (const load of loads)
+    await run.attempt(`data of ${load.name} on ${contender.name}`, async () => {
+      await load.prepare?.();
+      prepared.push(load);
+    });
+  run.say(`${contender.name}: warm-up ...`);
+  const seconds = contender.warmUpSeconds / loads.length;
+  const stepSeconds = Math.min(WARM_UP_STEP_SECONDS, seconds / 2);
+  for (const load of prepared)
+    await run.attempt(`warm-up of ${load.name} on ${contender.name}`, async () => {
+      await load.run(stepSeconds);
+      const endMs = performance.now() + (seconds - stepSeconds) * 1000;
+      do await load.run(stepSeconds);
+      while (performance.now() < endMs);
+    });
+  return prepared;
+}
+
+async function measureRound(
+  run: Run,
+  { name, seconds, countsCheckpoints = false }: Contender,
+  loads: readonly Load[],
+  keep: (load: string, rate: number) => void,
+): Promise<void> {
+  // Without earlier writes, the checkpoint during the first load would have little to write.
+  if (countsCheckpoints)
+    await run.attempt(`lead-in on ${name}`, async () => {
+      await loads[0]?.run(seconds);
+    });
+  for (const load of loads)
+    await run.attempt(`${load.name} on ${name}`, async () => keep(load.name, await load.run(seconds)));
+  if (countsCheckpoints) await delay(INTERVALS_UNTIL_WRITTEN * seconds * 1000);
+}
+
+/** A contender or load that fails is reported, and the others are still measured. */
+export async function measureInRounds(run: Run, contenders: readonly Contender[]): Promise<Rates> {
+  const { rounds } = run.options;
+  const rates: Rates = {};
+  const stops: (() => Promise<void>)[] = [];
+  const warm = new Map<Contender, readonly Load[]>();
+  try {
+    for (const contender of contenders)
+      await run.attempt(contender.name, async () => {
+        run.say(`${contender.name}: start ...`);
+        const running = await contender.start();
+        stops.push(() => running.stop());
+        warm.set(contender, await warmUp(run, contender, running.loads));
+      });
+    for (let round = 1; round <= rounds; round++)
+      for (const [contender, loads] of warm)
+        await measureRound(run, contender, loads, (load, rate) => {
+          const { name } = contender;
+          rates[name] = { ...rates[name], [load]: [...(rates[name]?.[load] ?? []), rate] };
+          run.say(`round ${round}/${rounds}  ${name.padEnd(18)}  ${load.padEnd(24)}  ${Math.round(rate)}/s`);
+        });
+  } finally {
+    await Promise.all(stops.map((stop) => stop()));
+  }
+  return rates;
+}
+
+function formatRate(rates: readonly number[] | undefined): string {
+  if (rates === undefined) return '–';
+  const rate = median(rates);
+  return rate < 10_000 ? rate.toFixed(0) : thousands(rate);
+}
+
+/** Returns a table with a row for each load: the medians of two contenders, and the first divided by the second. */
+export function tabulateRatios(title: string, rates: Rates, first: string, second: string): Table[] {
+  const [left = {}, right = {}] = [rates[first], rates[second]];
+  const rows = Object.keys({ ...left, ...right }).map((load) => {
+    const [above, below] = [left[load], right[load]];
+    const ratio =
+      above === undefined || below === undefined ? '–' : (median(above) / median(below)).toFixed(2);
+    return [load, formatRate(above), formatRate(below), ratio];
+  });
+  return rows.length === 0 ? [] : [{ title, rows: [['', first, second, 'ratio'], ...rows] }];
+}

@@ -1,0 +1,85 @@
+/**
+ * The part `valkey`: writes that two of three servers have synced before the client continues. Valkey has two replicas,
+ * `appendfsync always` and WAITAOF after each write. Quoin has three nodes and the bucket `default`. One generator loads both.
+ */
+import { existsSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import type { Part } from '../compare/part.js';
+import { type Contender, type Load, measureInRounds, type Rates, tabulateRatios } from '../compare/rounds.js';
+import { type DataType, fillTo, formatNumber, VALUE } from '../support/elements.js';
+import { runProcess } from '../support/processes.js';
+import { QuoinCluster } from '../support/quoin-cluster.js';
+import { startReplicated } from '../systems/redis.js';
+import { CLIENTS, measureDurableWrites } from './durable-writes.js';
+
+const PROGRAM = 'valkey-server';
+
+export interface ValkeyFigures {
+  /** The name of Valkey in `rates`, with its version. */
+  readonly valkey: string;
+  readonly rates: Rates;
+}
+
+function createLoads(findPort: () => Promise<number>, needsWaitAof: boolean, keys: number): Load[] {
+  const random = (): string => formatNumber(Math.floor(Math.random() * keys));
+  const load = (name: string, type: DataType, key: string, nextWrite: () => string[]): Load => ({
+    name,
+    prepare: async () => await fillTo(await findPort(), type, key, keys),
+    run: async (seconds) =>
+      await measureDurableWrites({ port: await findPort(), needsWaitAof, nextWrite }, seconds),
+  });
+  return [
+    load('SET', 'string', 'key', () => ['SET', `key:${random()}`, VALUE]),
+    load('HSET', 'hash', 'fields', () => ['HSET', 'fields', random(), VALUE]),
+    load('ZADD', 'sorted set', 'scores', () => ['ZADD', 'scores', random(), random()]),
+  ];
+}
+
+async function readVersion(): Promise<string> {
+  const output = await runProcess(PROGRAM, ['--version']);
+  return /\bv=(\S+)/.exec(output)?.[1] ?? output.trim();
+}
+
+export const valkey: Part<ValkeyFigures> = {
+  name: 'valkey',
+  packages: () => ['redis-tools'],
+  findReasonToSkip: () =>
+    (process.env.PATH ?? '').split(delimiter).some((folder) => existsSync(join(folder, PROGRAM)))
+      ? undefined
+      : `${PROGRAM} is not on the PATH`,
+  async measure(run) {
+    const { seconds, sync, overwrittenKeys: keys } = run.options;
+    const ours: Contender = {
+      name: 'quoin',
+      seconds,
+      warmUpSeconds: 4 * seconds,
+      start: async () => {
+        const cluster = await QuoinCluster.start({ args: ['--set', `storage.sync=${sync}`] });
+        return {
+          loads: createLoads(() => cluster.findLeaderPort(), false, keys),
+          stop: () => cluster.stop(),
+        };
+      },
+    };
+    const theirs: Contender = {
+      name: `valkey ${await readVersion()}`,
+      seconds,
+      warmUpSeconds: seconds,
+      start: async () => {
+        const servers = await startReplicated(PROGRAM);
+        return {
+          loads: createLoads(() => Promise.resolve(servers.port), true, keys),
+          stop: () => servers.stop(),
+        };
+      },
+    };
+    return { valkey: theirs.name, rates: await measureInRounds(run, [ours, theirs]) };
+  },
+  tables: (figures) =>
+    tabulateRatios(
+      `Writes a second that two of three servers have synced, by ${CLIENTS} clients: medians`,
+      figures.rates,
+      'quoin',
+      figures.valkey,
+    ),
+};
