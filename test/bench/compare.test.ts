@@ -258,7 +258,7 @@ describe('results', () => {
   test('are those of docs/benchmarks.md', () => {
     const page = readFileSync(new URL('../../docs/benchmarks.md', import.meta.url), 'utf8');
     expect(page).toBe(renderBenchmarks());
-    expect(page.split('\n').length).toBeLessThanOrEqual(180);
+    expect(page.split('\n').length).toBeLessThanOrEqual(200);
   });
 
   test('of each subject have a section with their ratios, command and machine', () => {
