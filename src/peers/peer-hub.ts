@@ -31,6 +31,7 @@ import {
   type MessageKind,
   OtherFrameVersion,
 } from './frame.js';
+import { HeaderCache } from './header-cache.js';
 import { decodeHello, encodeHello, type Hello } from './hello.js';
 import { HelloMap } from './hello-map.js';
 import { Introductions } from './introductions.js';
@@ -116,6 +117,8 @@ interface Source {
   readonly address?: string;
   /** Present for accepted links. */
   readonly assembler?: PieceAssembler;
+  /** Present for accepted links, which carry nearly all frames. */
+  readonly headers?: HeaderCache;
   /** Another node has relayed the frame. */
   readonly isRelayed?: boolean;
 }
@@ -501,11 +504,11 @@ export class PeerHub {
 
   #accept(link: Link): LinkEvents {
     this.#accepted.add(link);
-    let assembler: PieceAssembler | undefined;
+    let source: Source | undefined;
     return {
       onFrame: (frame) => {
-        assembler ??= new PieceAssembler();
-        this.#receive(frame, { link, assembler });
+        source ??= { link, assembler: new PieceAssembler(), headers: new HeaderCache() };
+        this.#receive(frame, source);
       },
       onDrain: () => {},
       onClose: () => this.#forgetLink(link),
@@ -541,7 +544,7 @@ export class PeerHub {
     const { link, dialled, assembler } = source;
     try {
       const reader = new ByteReader(frame);
-      const header = decodeFrameHeader(reader);
+      const header = source.headers?.decode(frame, reader) ?? decodeFrameHeader(reader);
       // A member may relay the frames of others; otherwise the certificate must match the sender.
       if (source.isRelayed !== true && link.speaksFor?.(header.from) === false) {
         this.framesRefused++;
