@@ -189,7 +189,7 @@ export class RemoteRequest implements PendingRequest {
   }
 
   answer(reply: Reply): void {
-    this.#largeInHand.delete(this.#nameInHand);
+    if (this.#nameInHand !== '') this.#largeInHand.delete(this.#nameInHand);
     // If the queue dropped the answer, it would be requested again, and the queue would become even longer. There is always room
     // for a short answer.
     if (

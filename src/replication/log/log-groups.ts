@@ -103,6 +103,8 @@ export class LogGroups implements ReplicationRuntime {
   readonly host: LogsHost & DataReplicaHost;
   /** Number of requests that were sent to other nodes since the start. */
   requestsForwarded = 0;
+  /** Number of replicas that were created since the start. */
+  replicasCreated = 0;
   readonly #logs: ReplicatedLogs;
   readonly #holders = new SlotHolders();
   readonly #remoteRequests: RemoteRequestHost;
@@ -201,6 +203,7 @@ export class LogGroups implements ReplicationRuntime {
             )
           : this.#openDataReplica(map, group, recover);
     this.replicas.set(group, replica);
+    this.replicasCreated++;
     this.host.leaders.replicas.set(replica.logNumber, replica);
     return replica;
   }

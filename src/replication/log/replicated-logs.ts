@@ -107,6 +107,11 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     return this.runtimes.reduce((sum, { requestsForwarded }) => sum + requestsForwarded, 0);
   }
 
+  /** Number of replicas that were created since the start. */
+  get replicasCreated(): number {
+    return this.runtimes.reduce((sum, { replicasCreated }) => sum + replicasCreated, 0);
+  }
+
   /** Returns the log of a group for buckets of this replication, or else the log that represents the group as a whole. */
   logOf(group: number, replication?: string): number {
     const map = this.#host.known.current;

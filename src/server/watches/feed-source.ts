@@ -70,6 +70,8 @@ export class FeedSource {
   readonly #level: NodeLevel;
   readonly #budget: HistoryBudget;
   readonly #prepared = new WeakSet<DataReplica>();
+  /** The value of `replicasCreated` when replicas were last prepared. */
+  #preparedCount = 0;
   #nextAgingMs = 0;
 
   constructor(logs: ReplicatedLogs, level: NodeLevel) {
@@ -80,11 +82,16 @@ export class FeedSource {
     );
   }
 
+  get hasNewReplicas(): boolean {
+    return this.#logs.replicasCreated !== this.#preparedCount;
+  }
+
   /**
    * Lets new replicas keep their changes before they apply entries, because the bucket may be watched already.
    * `hasLateLogs` says whether the cluster has logs that began after it was formed.
    */
   prepareReplicas(hasLateLogs: boolean): void {
+    this.#preparedCount = this.#logs.replicasCreated;
     for (const replica of this.#logs.allData()) {
       if (this.#prepared.has(replica)) continue;
       this.#prepared.add(replica);

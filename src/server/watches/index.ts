@@ -224,6 +224,7 @@ export class Watches implements MessageReceiver, TurnParticipant {
   }
 
   beginTurn(): void {
+    if (!this.#source.hasNewReplicas) return;
     this.#source.prepareReplicas(
       this.host.known.current?.logs?.some(({ began }) => began !== undefined) === true,
     );
