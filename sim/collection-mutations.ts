@@ -19,6 +19,8 @@ export const COLLECTIONS: Focus = {
   loseSlotsEveryMs: 300,
   crashEveryMs: 1000,
   thinkMeanMs: 10,
+  // Even short queues spill.
+  limits: { maxInlineBytes: 96, maxInlineHashBytes: 96 },
 };
 
 export const COLLECTION_MUTATIONS: readonly Mutation[] = [

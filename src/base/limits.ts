@@ -186,6 +186,13 @@ export const LIMITS = {
   maxCommandElements: 5_000_000,
   /** Elements of a collection that one COPY copies at level 1: it takes about a second, on every replica. */
   maxCopiedElements: 65_536,
+  /**
+   * The elements of an inline list, set or sorted set. Each write copies all of them, and so do the effects of a script. All replicas
+   * must spill a collection at the same write, so another value here or in `maxInlineHashBytes` needs a new level.
+   */
+  maxInlineBytes: 512,
+  /** The fields of an inline hash, which usually is one object, such as a job. With its key it still fits into half a page of LMDB. */
+  maxInlineHashBytes: 1536,
   /** Pairs of bytes that one LCS compares; this is as much work as some tens of thousands of usual commands. */
   maxComparedPairs: 8 * MIB,
   /** Keys that one SCAN or listing call looks at, so that no read holds up the event loop for long. */
@@ -461,6 +468,10 @@ invariant(
 invariant(
   LIMITS.maxGrpcReceivedBytes > 2 * LIMITS.maxRequestBytes,
   'the largest gRPC message keeps all others out',
+);
+invariant(
+  Math.max(LIMITS.maxInlineBytes, LIMITS.maxInlineHashBytes) < 2 ** 14,
+  'a length in an inline collection needs more than two bytes',
 );
 invariant(LIMITS.maxClientBytes > LIMITS.maxRequestBytes, 'the largest request cannot be sent by a client');
 invariant(

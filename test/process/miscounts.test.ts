@@ -39,7 +39,8 @@ test('verify reports collections that have lost elements, and scrubbing corrects
       };
       for (const { name } of BUCKETS) {
         await client.call('SELECT', name);
-        await client.call('ZADD', 'sound', 1, 'a', 2, 'b');
+        await client.call('ZADD', 'inline', 1, 'a', 2, 'b');
+        await client.call('ZADD', 'sound', 1, 'a', 2, 'too long to be inline'.repeat(30));
         await Promise.all(
           Array.from({ length: 5 }, () => client.call('XADD', 'stream', 'MAXLEN', 2, '*', 'f', 'v')),
         );

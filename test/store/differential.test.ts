@@ -3,7 +3,8 @@
  * or far from each other, so that a slow machine changes nothing; replies that tell a time to live may differ by the time
  * that has passed.
  */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
 import { FIRST_LEVEL, levelOf } from '../../src/base/levels.js';
 import type { CommandDefinition } from '../../src/store/command.js';
 import { TOO_LONG } from '../../src/store/commands/lcs.js';
@@ -253,6 +254,8 @@ describe('a real redis-server and the state machine', () => {
   ])('answer alike about %s', async (_type, makers) => {
     const commands = DATA_COMMANDS.filter(({ name }) => Object.hasOwn(makers, name) || GENERIC.has(name));
     for (const seed of [1, 2, 3]) expect(await compareRun(seed, 1500, commands)).toBeGreaterThan(1000);
+    // Collections spill after a few elements, so that commands meet both forms and the change between them.
+    onTestFinished(changeLimits({ maxInlineBytes: 128, maxInlineHashBytes: 64 }));
     expect(await compareRun(4, 1000, commands, INLINE_LEVEL)).toBe(1000);
   });
 

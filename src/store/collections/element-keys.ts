@@ -1,5 +1,5 @@
 /**
- * The keys of elements, which are records of a hidden bucket beside that of their collection:
+ * The keys of elements that are not inline. These are records of a hidden bucket beside that of their collection:
  *
  *   slot u16 | id of the collection, 10 bytes | section u8 | name
  *

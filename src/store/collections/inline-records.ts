@@ -9,17 +9,10 @@
  * Invariant: bytes are never changed in place, because replies and the engine's callers may still refer to them.
  */
 import { DecodeError, varintBytes, writeVarint } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
 import { copyBytes } from '../../base/short-bytes.js';
 import type { EngineRecord, OrderVisitor } from '../../engine/types.js';
 import type { InlineType } from './stored-value.js';
-
-/**
- * The greatest size of the records. Each write copies all of them, and so do the effects of a script. That is why only hashes, which
- * usually hold one object, get more than a few hundred bytes. With its key, such a hash still fits into half a page of LMDB.
- *
- * All replicas must convert a collection at the same write, so other limits need a new level.
- */
-const MAX_BYTES: Readonly<Record<InlineType, number>> = { hash: 1536, list: 512, set: 512, zset: 512 };
 
 const NO_BYTES = Buffer.alloc(0);
 const CONTINUES = 0x80;
@@ -106,7 +99,8 @@ export class InlineRecords {
     const start = starts[index] ?? this.#bytes.length;
     const end = found < 0 ? start : (starts[index + 1] ?? this.#bytes.length);
     const recordBytes = varintBytes(key.length) + key.length + varintBytes(value.length) + value.length;
-    if (this.#bytes.length - (end - start) + recordBytes > MAX_BYTES[this.#type]) return false;
+    const maxBytes = this.#type === 'hash' ? LIMITS.maxInlineHashBytes : LIMITS.maxInlineBytes;
+    if (this.#bytes.length - (end - start) + recordBytes > maxBytes) return false;
     if (found < 0) starts.splice(index, 0, start);
     this.#resize(index, end, recordBytes);
     writePrefixed(value, this.#bytes, writePrefixed(key, this.#bytes, start));

@@ -1,6 +1,6 @@
 /**
- * The fields of a hash or the members of a set, in one section. They are in the order of their hashes, except in an inline hash: so a scan can continue at a number, and a
- * member that is there all the time is found, whatever comes and goes meanwhile.
+ * The fields of a hash or the members of a set, in one section. Their names begin with their hashes: so a scan can continue at a
+ * number, and a member that is there all the time is found, whatever comes and goes meanwhile. `api/element-pages.ts` makes such cursors too.
  *
  *   name = hash u32 | member
  */

@@ -153,8 +153,14 @@ describe('the elements of a collection', () => {
     ['zset', (n: number) => ['ZADD', 'k', n, n]],
     ['stream', () => ['XADD', 'k', '*', 'f', 'v']],
   ])('come page by page in a %s, each once', async (type, add) => {
-    await run(...range(25).map(add));
-    for (const reverse of [false, true]) {
+    // The smaller collection is inline, unless it is a sorted set or a stream.
+    for (const [count, reverse] of [
+      [25, false],
+      [25, true],
+      [200, false],
+      [200, true],
+    ] as const) {
+      await run(['DEL', 'k'], ...range(count).map(add));
       const names: unknown[] = [];
       for (let cursor: string | null = ''; cursor !== null; ) {
         const page = await readPage(
@@ -164,7 +170,7 @@ describe('the elements of a collection', () => {
         names.push(...page.elements.map(({ name }) => name));
         cursor = page.cursor;
       }
-      expect([names.length, new Set(names).size]).toEqual([25, 25]);
+      expect([names.length, new Set(names).size]).toEqual([count, count]);
     }
   });
 

@@ -109,6 +109,10 @@ test.each(
 )('effects equal the scripts that they replace: %s and others', (_name, names) => {
   for (let seed = 1; seed <= effort(1); seed++)
     expect(compareRun(seed, [...names, ...GENERIC])).toBeGreaterThan(20);
+  // Now collections spill after an element or two, so that scripts work on records.
+  onTestFinished(changeLimits({ maxInlineBytes: 32, maxInlineHashBytes: 32 }));
+  for (let seed = 1; seed <= effort(1); seed++)
+    expect(compareRun(1000 + seed, [...names, ...GENERIC])).toBeGreaterThan(20);
 });
 
 const INCREMENT = evalWords("return redis.call('incr', KEYS[1])", 'n');
