@@ -162,7 +162,7 @@ export class Collection {
   }
 
   /**
-   * Removes all elements in constant time by beginning anew. The key keeps its expiry, and watchers see only the
+   * Removes all elements in constant time by starting a new collection. The key keeps its expiry, and watchers see only the
    * write of `save`.
    */
   clear(): void {

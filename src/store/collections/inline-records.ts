@@ -48,7 +48,7 @@ function compareKey(bytes: Buffer, at: number, key: Buffer): number {
   return length - key.length;
 }
 
-/** There are so few records that every search is linear. */
+/** Every search is linear, because the limits allow fewer than 200 records. */
 export class InlineRecords {
   readonly #type: InlineType;
   #bytes: Buffer;

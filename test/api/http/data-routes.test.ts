@@ -160,7 +160,8 @@ describe('the elements of a collection', () => {
       [200, false],
       [200, true],
     ] as const) {
-      await run(['DEL', 'k'], ...range(count).map(add));
+      await run(['DEL', 'k']);
+      for (let first = 0; first < count; first += 25) await run(...range(25).map((n) => add(first + n)));
       const names: unknown[] = [];
       for (let cursor: string | null = ''; cursor !== null; ) {
         const page = await readPage(
