@@ -25,6 +25,8 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
     sentence:
       'A node takes part with what stands before the first damaged record of its log, as if that were all.',
     focus: { ...ROTTEN_LOGS, eventualClients: 0, registerClients: 8 },
+    firstSeed: 12,
+    steps: 30_000,
     apply: () =>
       patchMethod(
         SalvagedGroup.prototype,
