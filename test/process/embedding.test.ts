@@ -43,13 +43,16 @@ function programsIn(page: string, name: string): string[] {
 }
 
 describe('the documentation', () => {
-  test('shows a first session in the README that runs as it stands and comes to its end', async () => {
-    const [code, ...others] = programsIn('README.md', 'quoin');
-    expect(others).toEqual([]);
-    const program = await run(code ?? '');
-    const lines: string[] = [];
-    program.onLine((line) => lines.push(line));
-    expect([await end(program), program.output()]).toEqual([0, '{"visits":1}\nada {"visits":2}\nada\n']);
+  test('shows programs in the README that run as they stand and come to their end', async () => {
+    const results = [];
+    for (const code of programsIn('README.md', 'quoin')) {
+      const program = await run(code);
+      results.push([await end(program), program.output()]);
+    }
+    expect(results).toEqual([
+      [0, 'hello\n'],
+      [0, '{"visits":1}\nada {"visits":2}\nada\n'],
+    ]);
   });
 
   test('shows programs in the guide that run as they stand and come to their end', async () => {

@@ -32,7 +32,7 @@ export function newProject(): string {
 /** The README's program for applications. */
 export function embeddedExample(): string {
   const readme = readFileSync(join(ROOT, 'README.md'), 'utf8');
-  const [, code] = /^```ts\n(.*?)^```/ms.exec(readme) ?? [];
+  const [, code] = /^## Embedded$.*?^```ts\n(.*?)^```/ms.exec(readme) ?? [];
   if (code === undefined) throw new Error('the README has no program');
   return code;
 }
