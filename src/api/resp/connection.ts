@@ -38,7 +38,6 @@ import { ClientWait } from './client-wait.js';
 import type { CommandEntry } from './command-entry.js';
 import { ANSWERED, PipelinedReply, runConnectionCommand } from './connection-command.js';
 import { addDatabaseHint } from './database-hints.js';
-import { createDirectWrite, type DirectWrite } from './direct-writes.js';
 import { transactionDiscarded } from './messages.js';
 import { groupsSeenBy, isOfClusterTools } from './node-share.js';
 import { COMMAND, INCOMPLETE, MALFORMED, REFUSED, RequestParser } from './parser.js';
@@ -71,7 +70,6 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   readonly #server: ServerState;
   readonly #loop: TurnLoop;
   readonly #socket: Socket;
-  readonly #writeDirectly: DirectWrite | undefined;
   readonly #parser: RequestParser;
 
   pendingWrites = 0;
@@ -106,7 +104,6 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.session = new ClientSession(id, this, server.defaultBucket() ?? NO_BUCKET, account);
     const socket = loop.reads.adopt(accepted, (chunk) => loop.arrived(this, chunk));
     this.#socket = socket;
-    this.#writeDirectly = createDirectWrite(socket);
     socket.on('drain', () => this.#onDrain());
     socket.on('end', () => this.#onEnd());
     // The error does not matter: the client has disconnected, and `close` follows.
@@ -346,7 +343,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     const server = this.#server;
     const last = this.#replies.write(writer, server, nowMs);
     server.bytesWritten += writer.pendingBytes;
-    writer.sendTo(socket, this.#writeDirectly);
+    writer.sendTo(socket);
     if (last?.closes === true) {
       this.#finish();
     } else if (this.#replies.ready) {

@@ -24,7 +24,6 @@ import {
   SimpleString,
   VerbatimReply,
 } from '../../store/reply.js';
-import type { DirectWrite } from './direct-writes.js';
 
 export type ProtocolVersion = 2 | 3;
 
@@ -90,17 +89,10 @@ export class ReplyWriter {
   }
 
   /** Sends all pending bytes to the socket in one write. */
-  sendTo(
-    socket: Pick<Socket, 'write' | 'cork' | 'uncork' | 'writableLength'>,
-    writeDirectly?: DirectWrite,
-  ): void {
+  sendTo(socket: Pick<Socket, 'write' | 'cork' | 'uncork' | 'writableLength'>): void {
+    const size = this.#length - this.#start;
     if (this.#segments.length === 0) {
-      if (this.#start === this.#length) return;
-      this.#start += writeDirectly?.(this.#buffer, this.#start, this.#length) ?? 0;
-      if (this.#start === this.#length) {
-        this.#recycle(true);
-        return;
-      }
+      if (size === 0) return;
       socket.write(this.#pendingView());
     } else {
       const segments = this.#takeSegments();
