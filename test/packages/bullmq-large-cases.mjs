@@ -20,6 +20,11 @@ async function stall(scene, count) {
   await Promise.all(Array.from({ length: count }, () => gone.getNextJob('token', { block: false })));
 }
 
+async function addToBull(queue, count) {
+  for (let added = 0; added < count; added += 100)
+    await queue.addBulk(Array.from({ length: 100 }, () => ({ data: {} })));
+}
+
 export const LARGE_CASES = {
   async 'many delayed jobs are due at once, fail, are retried and obliterated'(scene) {
     await scene.add(MANY, (number) => ({ delay: 1, priority: number % 3 }));
@@ -73,12 +78,35 @@ export const LARGE_CASES = {
     const queue = scene.bullQueue();
     const count = scaled(7000);
     void queue.process(50, async () => {});
-    for (let added = 0; added < count; added += 100)
-      await queue.addBulk(Array.from({ length: 100 }, () => ({ data: {} })));
+    await addToBull(queue, count);
     await until('all are completed', async () => (await queue.getCompletedCount()) >= count);
     await sleep(1100);
     await queue.add({}, { removeOnComplete: { age: 1 } });
     await until('the old jobs are gone', async () => (await queue.getCompletedCount()) <= 1);
     assert.equal(await queue.getFailedCount(), 0);
+  },
+
+  async 'Bull cleans and empties a long queue in single calls'(scene) {
+    const queue = scene.bullQueue();
+    await addToBull(queue, 2 * scaled(50_000));
+    assert.equal((await queue.clean(0, 'wait', scaled(50_000))).length, scaled(50_000));
+    await queue.empty();
+    assert.equal(await queue.count(), 0);
+  },
+
+  async 'Bull returns many stalled jobs at once, and takes a very large one'(scene) {
+    const count = scaled(10_000);
+    const gone = scene.bullQueue({ lockDuration: 1 });
+    await addToBull(gone, count);
+    await Promise.all(Array.from({ length: count }, () => gone.getNextJob()));
+    assert.equal(await gone.getActiveCount(), count);
+    const queue = scene.bullQueue({ stalledInterval: 1, lockDuration: 600_000 });
+    await until('all wait again', async () => {
+      await queue.moveUnlockedJobsToWait();
+      return (await queue.getWaitingCount()) === count;
+    });
+    await queue.empty();
+    await queue.add({ text: 'x'.repeat(50_000_000) });
+    assert.equal((await queue.getNextJob()).data.text.length, 50_000_000);
   },
 };

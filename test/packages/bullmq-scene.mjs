@@ -59,8 +59,8 @@ export class Scene {
   }
 
   /** A queue of BullMQ's predecessor. */
-  bullQueue() {
-    return this.#keep(new Bull(`${this.name}-bull`, { redis: this.#place.options }));
+  bullQueue(settings = {}) {
+    return this.#keep(new Bull(`${this.name}-bull`, { redis: this.#place.options, settings }));
   }
 
   flows() {

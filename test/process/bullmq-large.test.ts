@@ -13,8 +13,7 @@ async function startFleet(): Promise<Fleet> {
   const authority = new TestAuthority();
   onTestFinished(() => authority.remove());
   const buckets = [{ name: 'default', replication: 'raft', keys: 'together' }];
-  // How many jobs fit into the default timeout depends on the machine and its load.
-  const fleet = await Fleet.prepare({ sections: { buckets, limits: { scriptTimeout: '60s' } } });
+  const fleet = await Fleet.prepare({ sections: { buckets } });
   onTestFinished(() => fleet.stop());
   for (const { id } of fleet.nodes) {
     const tls = JSON.stringify({ ...authority.node(id), optional: true });
