@@ -36,6 +36,7 @@ import {
 } from './element-keys.js';
 import type { Elements } from './elements.js';
 import { Garbage, SLICE } from './garbage.js';
+import { ListIndex } from './list-index.js';
 import { headIn, piecesIn, storedHead } from './stored-value.js';
 
 /** From this level on the elements of a new collection are clustered. */
@@ -57,10 +58,12 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
   /** Collections that the present command has created. */
   #created = { version: 0, count: 0 };
   readonly joined = new JoinedStrings();
+  readonly listIndex: ListIndex | undefined;
 
   constructor(bucket: BucketDescription, owner: BucketKeySpace, parts: KeySpaceParts) {
     super(bucket, parts);
     this.#owner = owner;
+    this.listIndex = parts.isTrial === true ? new ListIndex() : undefined;
     this.garbage = Garbage.open(this.engine);
   }
 
@@ -100,6 +103,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
 
   override install(key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
     if (expiresAtMs !== 0 && isLeftOverKey(key)) this.garbage.invalidateMarker(key);
+    this.listIndex?.noteWrite(key);
     super.install(key, value, version, expiresAtMs);
   }
 

@@ -3,10 +3,13 @@ import type { KeyRange } from '../../base/key-range.js';
 import type { EngineRecord, OrderVisitor } from '../../engine/types.js';
 import type { JoinedStrings } from '../pieces/joined-strings.js';
 import type { CollectionId } from './element-keys.js';
+import type { ListIndex } from './list-index.js';
 
 /** The records of all collections of a bucket, by key (`element-keys.ts`). */
 export interface Elements {
   readonly joined: JoinedStrings;
+  /** Only a trial has one. */
+  readonly listIndex: ListIndex | undefined;
   /** Does the present command pay for what it reads, as a script does? */
   readonly isMetered: boolean;
   newId(slot: number): CollectionId;

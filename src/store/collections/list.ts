@@ -10,6 +10,7 @@ import { invariant } from '../../base/errors.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
 import type { KeySpace } from '../command.js';
 import { type Collection, findCollection, openCollection } from './collection.js';
+import { collectionPrefix } from './element-keys.js';
 import type { Section } from './section.js';
 
 const ELEMENTS = 1;
@@ -119,6 +120,34 @@ export class List {
 
   removeAt(name: Buffer): void {
     if (this.#elements.remove(name)) this.#collection.count--;
+  }
+
+  /** Removes up to `limit` elements with this value, from the left unless `isReverse`. Returns their number. */
+  removeEqual(value: Buffer, limit: number, isReverse: boolean): number {
+    const names = this.#findEqual(value, limit, isReverse);
+    for (const name of names) this.removeAt(name);
+    return names.length;
+  }
+
+  #findEqual(value: Buffer, limit: number, isReverse: boolean): Buffer[] {
+    const { elements, slot, id } = this.#collection;
+    const { listIndex } = elements;
+    if (listIndex === undefined || id === undefined) return this.#search(value, limit, isReverse).names;
+    const prefix = collectionPrefix(slot, id);
+    const indexed = listIndex.find(prefix, this, value);
+    if (indexed !== undefined) return indexed.filter((name) => this.#elements.has(name));
+    const { names, visitCount } = this.#search(value, limit, isReverse);
+    listIndex.noteSearch(prefix, visitCount);
+    return names;
+  }
+
+  #search(wanted: Buffer, limit: number, isReverse: boolean): { names: Buffer[]; visitCount: number } {
+    const found = { names: [] as Buffer[], visitCount: 0 };
+    this.walk(({ name, value }) => {
+      found.visitCount++;
+      return !value.equals(wanted) || found.names.push(name) < limit;
+    }, isReverse);
+    return found;
   }
 
   /** Up to `count` elements from this rank on. */

@@ -36,10 +36,8 @@ export const lrem: CommandDefinition = {
     if (list === undefined) return 0;
     const count = clampToSafe(parseInteger(args[1]!)!);
     const limit = count === 0 ? Number.POSITIVE_INFINITY : Math.abs(count);
-    const found: Buffer[] = [];
-    list.walk(({ name, value }) => !value.equals(args[2]!) || found.push(name) < limit, count < 0);
-    for (const name of found) list.removeAt(name);
-    if (found.length > 0) list.save();
-    return found.length;
+    const removedCount = list.removeEqual(args[2]!, limit, count < 0);
+    if (removedCount > 0) list.save();
+    return removedCount;
   },
 };
