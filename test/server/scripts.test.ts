@@ -6,7 +6,8 @@ import type { BucketSpecification } from '../../src/cluster/map.js';
 import { EntryTrial } from '../../src/replication/log/entry-trial.js';
 import { ScriptEngine } from '../../src/script/engine.js';
 import type { Node } from '../../src/server/node.js';
-import { command, plain, type Word } from '../support/test-machine.js';
+import { encodeTransaction } from '../../src/store/transaction.js';
+import { bytes, command, plain, type Word } from '../support/test-machine.js';
 import { evalWords } from '../support/trial-machine.js';
 import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
 
@@ -95,6 +96,22 @@ test('a script with many records may outlast the timeout, and costs no election'
   expect(world.scheduler.nowMs - startMs).toBeGreaterThan(LIMITS.scriptTimeoutMs);
   await world.pass(3000);
   expect(listTerms()).toBe(terms);
+});
+
+test('a transaction in chunks makes its script known to its later calls, and to the group', async () => {
+  const { world, follower } = await startCluster();
+  const toCall = (value: string, hasSource: boolean): Buffer[] => {
+    const [, ...words] = evalWords(PUSH, 'list', value);
+    return words.map(bytes).with(1, bytes(hasSource ? PUSH : ''));
+  };
+  const calls = [toCall('x'.repeat(2 * LIMITS.maxWholeValueBytes), true), toCall('y', false)];
+  const transaction = encodeTransaction(
+    bytes('list'),
+    [],
+    calls.map((args) => ({ bucketId: 0, definition: command('quoin.eval'), args })),
+  );
+  expect(await world.run(follower, ['quoin.exec', ...transaction])).toEqual([1, 2]);
+  expect(await world.run(follower, ['quoin.eval', ...toCall('z', false)])).toBe(3);
 });
 
 test('a slow read-only script is answered by the leader, also when a replica was asked', async () => {

@@ -8,7 +8,7 @@ import { ChangeFeed } from '../feed/change-feed.js';
 import type { Change } from '../feed/change-history.js';
 import { type OpenBucket, OpenBuckets, type OpenBucketsHost } from '../open-buckets.js';
 import { ErrorReply, type Reply } from '../reply.js';
-import { hashOfCall } from '../scripts/script-call.js';
+import { hashOfCall, sourceOfCall } from '../scripts/script-call.js';
 import { Scripts } from '../scripts/scripts.js';
 import { ScriptSources } from '../scripts/sources.js';
 import type { OverlayEngine } from './overlay-engine.js';
@@ -87,16 +87,22 @@ export function scriptEnded(reason: string): ErrorReply {
 export class TrialScripts extends Scripts {
   /** The SHA-1 of the script that the running command has begun last. */
   running: string | undefined;
+  readonly #sources: TrialSources;
   readonly #isBlocked: (hash: string) => boolean;
 
   constructor(sources: TrialSources, isBlocked: (hash: string) => boolean) {
     super(sources);
+    this.#sources = sources;
     this.#isBlocked = isBlocked;
   }
 
   override run(context: ExecutionContext, args: readonly Buffer[], isReading: boolean): Reply {
     this.running = hashOfCall(args);
     if (this.#isBlocked(this.running)) return scriptEnded('it has stalled this node within the last minute');
+    // `follow` cannot see the sources in a transaction that came in chunks, and later calls may carry only their hashes.
+    const source = isReading ? undefined : sourceOfCall(args);
+    if (source !== undefined && this.#sources.find(this.running, context.keyspace.version) === undefined)
+      this.#sources.use(this.running, source);
     return super.run(context, args, isReading);
   }
 }
