@@ -30,7 +30,7 @@ export const LIMITS = {
    * A script that reads or writes more records gets this multiple of the timeout, up to the greatest value. Job queues remove tens of
    * thousands of jobs in one script, while an endless loop mostly stays on a few keys.
    */
-  largeScriptRecords: 10_000,
+  largeScriptRecords: 5000,
   largeScriptTimeoutFactor: 6,
   /** What one script writes, with its reply. It is one entry of the log, and has room for a value of the greatest size. */
   maxEffectsBytes: 160 * MIB,

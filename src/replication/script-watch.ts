@@ -18,6 +18,8 @@ export const QUICK_SCRIPT_MS = 50;
 /** The watchdog leaves this much time for the operation during which the deadline passes. */
 const WATCHDOG_MARGIN_MS = 2000;
 const BLOCKED_MS = 60_000;
+/** A large value counts as one more record for each of these. */
+const BYTES_PER_RECORD = 4096;
 
 export class Deadline implements TimeLimit {
   /** Whether `isExpired` has returned true since the last `restart`. */
@@ -49,8 +51,9 @@ export class Deadline implements TimeLimit {
     return nowMs - this.#createdMs;
   }
 
-  countRecord(): void {
-    if (++this.#recordCount <= this.#maxRecords) return;
+  countRecord(valueBytes: number): void {
+    this.#recordCount += 1 + Math.floor(valueBytes / BYTES_PER_RECORD);
+    if (this.#recordCount <= this.#maxRecords) return;
     this.hasTooManyRecords = true;
     this.hasExpired = true;
   }

@@ -13,11 +13,16 @@ function flowOf({ name: queueName }, count) {
   return { name: 'parent', queueName, children };
 }
 
+/** Takes jobs in portions, each of which a busy machine handles within the timeout of a request. */
+async function take(count, takeOne) {
+  for (let taken = 0; taken < count; taken += 100) await Promise.all(Array.from({ length: 100 }, takeOne));
+}
+
 /** Takes jobs and lets their locks end. */
 async function stall(scene, count) {
   await scene.add(count);
   const gone = scene.worker(null, { lockDuration: 1, skipStalledCheck: true });
-  await Promise.all(Array.from({ length: count }, () => gone.getNextJob('token', { block: false })));
+  await take(count, () => gone.getNextJob('token', { block: false }));
 }
 
 async function addToBull(queue, count) {
@@ -98,7 +103,7 @@ export const LARGE_CASES = {
     const count = scaled(10_000);
     const gone = scene.bullQueue({ lockDuration: 1 });
     await addToBull(gone, count);
-    await Promise.all(Array.from({ length: count }, () => gone.getNextJob()));
+    await take(count, () => gone.getNextJob());
     assert.equal(await gone.getActiveCount(), count);
     const queue = scene.bullQueue({ stalledInterval: 1, lockDuration: 600_000 });
     await until('all wait again', async () => {

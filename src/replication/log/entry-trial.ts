@@ -71,7 +71,7 @@ export class EntryTrial {
     this.#deadline = watch.createDeadline(tier);
     this.#trial = machine.beginTrial(timeMs, {
       timeLimit: this.#deadline,
-      countRecord: () => this.#deadline.countRecord(),
+      countRecord: (valueBytes) => this.#deadline.countRecord(valueBytes),
       isBlocked: (hash) => watch.isBlocked(hash),
     });
   }

@@ -41,8 +41,8 @@ interface WrittenKey {
 export interface OverlayHost {
   /** Is called for each access with the bytes that it handles, and may end the trial by throwing. */
   meter(bytes: number): void;
-  /** Is called when a record is fetched from the stored engine, and when a key is first written. */
-  countRecord(): void;
+  /** Is called when a record is fetched from the stored engine, and when a command first writes it. */
+  countRecord(valueBytes: number): void;
   /** Is called with the number of bytes by which the effects of the running command have grown or shrunk. */
   noteEffectBytes(bytes: number): void;
 }
@@ -118,7 +118,7 @@ export class OverlayEngine implements Engine {
     this.#recent.set(name, record);
     this.#recentBytes += RECENT_RECORD_BYTES + name.length + (record?.value.length ?? 0);
     if (record === undefined) return undefined;
-    this.#host.countRecord();
+    this.#host.countRecord(record.value.length);
     if (this.#stored.access?.tracking === true) this.#used.set(name, token);
     return record;
   }
@@ -149,6 +149,7 @@ export class OverlayEngine implements Engine {
     const isPresent = record !== undefined;
     const valueBytes = written.record?.value.length;
     const isFirstWrite = this.#markPending(written);
+    if (isFirstWrite) this.#host.countRecord(record?.value.length ?? 0);
     written.record = record;
     if (wasPresent !== isPresent) {
       const slot = slotOfToken(token);
@@ -186,7 +187,6 @@ export class OverlayEngine implements Engine {
       change: undefined,
     };
     this.#written.set(name, written);
-    this.#host.countRecord();
     this.#scanOrder?.add(toSortKey(token, name));
     return written;
   }

@@ -75,7 +75,7 @@ export interface Evaluation {
 }
 
 export class Trial implements OverlayHost {
-  readonly countRecord: () => void;
+  readonly countRecord: OverlayHost['countRecord'];
   readonly #base: TrialBase;
   readonly #timeLimit: TimeLimit;
   readonly #overlays = new Map<number, OverlayEngine>();

@@ -195,6 +195,12 @@ describe('a script that does not end', () => {
   test.each([
     ['the timeout while it stays on a few keys', "redis.call('incr', 'k' .. i % 100)", 'slow', 1000],
     ['six times as long when it writes ever more keys', "redis.call('set', 'k' .. i, 1)", 'large', 6000],
+    [
+      'six times as long when it writes a large value',
+      "redis.call('set', 'k', i == 1 and ('x'):rep(3e6) or i)",
+      'large',
+      6000,
+    ],
   ])('gets %s', (_name, step, tier, limitMs) => {
     onTestFinished(changeLimits({ largeScriptRecords: 500 }));
     let nowMs = 0;
