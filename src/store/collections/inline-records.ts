@@ -48,7 +48,7 @@ function compareKey(bytes: Buffer, at: number, key: Buffer): number {
   return length - key.length;
 }
 
-/** Every search is linear, because the limits allow fewer than 200 records. */
+/** A search in a hash is linear, which the limits keep below 200 records. */
 export class InlineRecords {
   readonly #type: InlineType;
   #bytes: Buffer;
@@ -69,6 +69,10 @@ export class InlineRecords {
 
   #indexOf(key: Buffer): number {
     const starts = this.#starts;
+    if (this.#type !== 'hash') {
+      const rank = this.rankOf(key);
+      return rank < starts.length && compareKey(this.#bytes, starts[rank]!, key) === 0 ? rank : -1;
+    }
     for (let index = 0; index < starts.length; index++)
       if (compareKey(this.#bytes, starts[index]!, key) === 0) return index;
     return -1;
@@ -130,9 +134,15 @@ export class InlineRecords {
 
   /** Returns the number of smaller keys. */
   rankOf(key: Buffer): number {
-    let rank = 0;
-    for (const at of this.#starts) if (compareKey(this.#bytes, at, key) < 0) rank++;
-    return rank;
+    const starts = this.#starts;
+    if (this.#type === 'hash') return starts.filter((at) => compareKey(this.#bytes, at, key) < 0).length;
+    let low = 0;
+    for (let high = starts.length; low < high; ) {
+      const middle = (low + high) >> 1;
+      if (compareKey(this.#bytes, starts[middle]!, key) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 
   /** Returns the number of records in a section. */
