@@ -78,7 +78,7 @@ const SUBJECTS: readonly {
     text: [
       'A new server is filled with one type, and left idle until its files and its memory no longer change.',
       'The figures are the growth of its process since it was empty, as Linux reports it: `RssAnon` for private memory, otherwise `VmRSS`.',
-      'Quoin keeps the bucket `default` on disk. Its private memory holds bounded caches, and the system can drop mapped pages of files.',
+      'Quoin keeps the bucket `default` on disk. Its private memory includes bounded caches, and the system can drop mapped pages of files.',
     ],
   },
 ];
