@@ -10,6 +10,7 @@ import type { NodeId } from '../../protocol/log-core.js';
 import type { DataReplica } from '../../replication/log/data-replica.js';
 import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
 import { OMITTED_VALUES_LEVEL } from '../../store/feed/change-codec.js';
+import type { LogPosition } from '../../store/feed/change-feed.js';
 import type { Change } from '../../store/feed/change-history.js';
 import { HistoryBudget } from '../../store/feed/history-budget.js';
 import type { FindValue } from '../../store/feed/large-values.js';
@@ -54,6 +55,18 @@ function createValueFinder({ machine }: DataReplica, bucketId: number): FindValu
 
 function noteAppliedTerm({ machine: { feed }, groupLog, appliedIndex }: DataReplica): void {
   if (!feed.knowsTerm) feed.noteTerm(Math.max(0, groupLog.term(appliedIndex)));
+}
+
+/**
+ * Returns whether a reader at this position should get a response now. While slots are leaving, progress without changes counts too:
+ * the reader needs it to follow them to their new group, and a group that has given away its last slot cannot be asked later.
+ */
+function hasNews(
+  { machine: { feed, slotTable } }: DataReplica,
+  bucketId: number,
+  after: LogPosition,
+): boolean {
+  return feed.hasAfter(bucketId, after) || (slotTable.hasLeaving && feed.hasMovedSince(after));
 }
 
 interface Waiting {
@@ -126,7 +139,7 @@ export class FeedSource {
         passed: () => answer(this.#read(logNumber, question)),
         refused: () => answer(toRejection(number, 'refused')),
       });
-    else if (waitMs > 0 && recordsFrom === undefined && !feed.hasAfter(bucketId, after))
+    else if (waitMs > 0 && recordsFrom === undefined && !hasNews(replica, bucketId, after))
       this.#waiting.set(`${from} ${number}`, { logNumber, question, answer, sinceMs: nowMs });
     else answer(this.#read(logNumber, question));
   }
@@ -173,8 +186,9 @@ export class FeedSource {
   look(): void {
     for (const [name, waiting] of this.#waiting) {
       const { logNumber, question } = waiting;
-      const feed = this.#replica(logNumber)?.machine.feed;
-      if (feed?.hasAfter(question.bucketId, question.after!) !== false) this.#answer(name, waiting);
+      const replica = this.#replica(logNumber);
+      if (replica === undefined || hasNews(replica, question.bucketId, question.after!))
+        this.#answer(name, waiting);
     }
   }
 
