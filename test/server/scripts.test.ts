@@ -22,12 +22,16 @@ async function startCluster(
   options: StartOptions = {},
   count = 3,
 ) {
-  const world = new NodeWorld('scripts', count);
+  // The last machine is for a node that joins later.
+  const world = new NodeWorld('scripts', count + 1);
   const startOptions = {
     buckets: [{ ...DEFAULT_BUCKET, keys: 'together', ...bucket } as BucketSpecification],
+    join: world.machines.slice(0, count).map(({ address }) => address),
     ...options,
   };
-  const nodes = await world.startAll(startOptions);
+  const nodes: Node[] = [];
+  for (let number = 0; number < count; number++) nodes.push(await world.start(number, startOptions));
+  await world.until('all nodes are ready', () => nodes.every((node) => node.ready()));
   await world.run(nodes[0]!, ['SET', 'ready', 1]);
   // Leadership moves to the preferred members first.
   await world.pass(2000);
@@ -139,15 +143,17 @@ test('a leader that dies during an announced script is replaced at once, and the
 });
 
 test('a script that kills its leaders is not given to a third one', async () => {
-  const { world, nodes, leader, findLeader } = await startCluster({}, { replicas: 5 }, 5);
-  const [client] = nodes.filter((_, number) => number !== leader).slice(-1);
+  const { world, findLeader } = await startCluster({}, { replicas: 5 }, 5);
+  // The client's node holds no replica, so it cannot become one of the leaders that are killed.
+  const client = await world.start(5, { roles: ['coordinator'], join: [world.machines[0]!.address] });
+  await world.until('the coordinator is ready', () => client.ready());
   const trials = spyOn(EntryTrial.prototype, 'run').mockImplementation(() => {
     const running = [...world.nodes].find(([number, node]) => findLeader(node) === number)!;
     world.crash(running[0], 'keep');
   });
-  expect(await world.run(client!, evalWords(PUSH, 'list', 'a'))).toMatch(/two leaders fell silent/);
-  expect([trials.mock.calls.length, world.nodes.size]).toEqual([2, 3]);
-  expect(await world.run(client!, ['EXISTS', 'list'])).toBe(0);
+  expect(await world.run(client, evalWords(PUSH, 'list', 'a'))).toMatch(/two leaders fell silent/);
+  expect([trials.mock.calls.length, world.nodes.size]).toEqual([2, 4]);
+  expect(await world.run(client, ['EXISTS', 'list'])).toBe(0);
 });
 
 describe('a bucket with a memory bound', () => {
