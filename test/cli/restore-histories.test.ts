@@ -203,6 +203,8 @@ test.each(['a backup', 'an archive'])(
   '%s restores the keys and collections that scripts wrote',
   async (kind) => {
     const cluster = startCluster(kind);
+    // Small hashes keep the order of their fields only from level 2 on.
+    cluster.store.level = 2;
     const source = describeBucket(0, { name: 'source', replication: 'raft', keys: 'together' });
     const store = new TrialMachine({ buckets: [source] });
     const evaluate = (...call: Parameters<typeof evalWords>): void => {
