@@ -1,6 +1,6 @@
 /**
- * The rules for what callers hand to a bucket, checked before anything is sent: the same over an embedded node and over
- * the network. Each throws WRONG_ARGUMENTS.
+ * Validates the arguments of bucket methods before anything is sent, identically for an embedded node and over the network. Each
+ * check throws WRONG_ARGUMENTS.
  */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -66,7 +66,7 @@ export function checkOptions(method: keyof typeof METHOD_OPTIONS, options: objec
 
 const BUCKET_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
 export const DEFAULT_PAGE_SIZE = 1000;
-/** Longest time to live: 15 digits of milliseconds, some 31 thousand years, which every way to a node can carry. */
+/** The longest TTL that every transport can carry: 15 digits of milliseconds, about 31 thousand years. */
 const MAX_TTL_MS = 1e15 - 1;
 
 export function checkBucketName(name: string): string {
@@ -94,27 +94,27 @@ export function watchOf(options: WatchOptions): {
   );
 }
 
-/** Milliseconds; undefined: the bucket's own. */
+/** Returns the TTL in milliseconds, or undefined for the bucket's default. */
 export function ttlOf(options: ExpiryOptions | undefined): number | undefined {
   const ttlMs = options?.ttlMs;
   if (ttlMs === undefined || (Number.isInteger(ttlMs) && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) return ttlMs;
   throw new QuoinError('WRONG_ARGUMENTS', 'ttlMs must be a whole number of milliseconds, 0 for none');
 }
 
-/** Of a lock; undefined: none is asked for. */
+/** Returns the fencing token of a lock, or undefined if the call has none. */
 export function tokenOf(options: ChangeOptions | undefined): number | undefined {
   const token = options?.token;
   if (token === undefined || (Number.isSafeInteger(token) && token > 0)) return token;
   throw new QuoinError('WRONG_ARGUMENTS', 'token must be the number that a lock has given out');
 }
 
-/** What `increment` adds. */
+/** Validates the amount that `increment` adds. */
 export function incrementOf(by: number): number {
   if (Number.isSafeInteger(by)) return by;
   throw new QuoinError('WRONG_ARGUMENTS', 'an increment must be a whole number, below 2^53');
 }
 
-/** Replicas for one call; undefined: the bucket's own choice. The node checks it against the bucket's n. */
+/** Returns the quorum size for one call, or undefined for the bucket's default. The node checks it against the bucket's n. */
 export function replicasOf(
   name: 'r' | 'w',
   options: (ReadOptions & WriteOptions) | undefined,
@@ -124,7 +124,7 @@ export function replicasOf(
   throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a whole number from 1 to the bucket's n`);
 }
 
-/** How old a read's answer may be. */
+/** Returns the maximum staleness of a read, in milliseconds. */
 export function stalenessOf({ maxStalenessMs }: ReadOptions = {}): number | undefined {
   if (maxStalenessMs === undefined || (Number.isSafeInteger(maxStalenessMs) && maxStalenessMs >= 0))
     return maxStalenessMs;
@@ -153,14 +153,17 @@ export function checkPageSize(pageSize = DEFAULT_PAGE_SIZE): number {
   );
 }
 
-/** The greatest number of results. */
+/** Returns the maximum number of results; infinity if there is no limit. */
 export function checkLimit(limit: number | undefined): number {
   if (limit === undefined) return Number.POSITIVE_INFINITY;
   if (Number.isSafeInteger(limit) && limit >= 1) return limit;
   throw new QuoinError('WRONG_ARGUMENTS', 'limit must be a whole number from 1 on');
 }
 
-/** `EntriesOptions` with its defaults, and bytes of our own: the caller may change its own before the last page. */
+/**
+ * `EntriesOptions` with defaults applied. The bytes are copies, because the caller may modify its buffers before the last page is
+ * read.
+ */
 export interface EntriesQuestion {
   readonly from: Buffer;
   readonly to: Buffer;

@@ -1,4 +1,4 @@
-/** Single questions to one node over HTTP: they are not tried again, nor given to another node. */
+/** One-off HTTP requests to a single node, without retries or failover. */
 import { formatAddress } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
 import type { JsonObject } from '../base/json-values.js';
@@ -27,17 +27,20 @@ export function jsonOf(answer: HttpAnswer, url: string): JsonObject {
 
 interface AskOptions {
   readonly login?: Login;
-  /** Ends the request. */
+  /** Aborts the request. */
   readonly signal?: AbortSignal;
 }
 
 interface Answered {
-  /** The node that has answered: not the address that was asked when that is a proxy's. */
+  /** The node that responded. It differs from the requested address when that belongs to a proxy. */
   readonly node: NodeAddress;
   readonly json: JsonObject;
 }
 
-/** One request to one server, on a connection of its own. Rejects with `NoAnswer`. The signal ends it. */
+/**
+ * Sends one GET request to one server on a dedicated connection. Rejects with `NoAnswer` if there is no response. `signal` aborts
+ * the request.
+ */
 export async function getOnce(
   node: NodeAddress,
   path: string,
@@ -79,7 +82,7 @@ async function ask(
   }
 }
 
-/** Asks one node once. `address`: `host:port` of its HTTP server, or of a proxy. */
+/** Sends one request to one node. `address` is the `host:port` of its HTTP server or of a proxy. */
 export async function askNode(
   address: string,
   path: string,
@@ -90,9 +93,9 @@ export async function askNode(
 }
 
 export interface NodeSearch {
-  /** Where one node's HTTP server may be, `host:port`, the likeliest first. */
+  /** Candidate `host:port` addresses of a node's HTTP server, most likely first. */
   readonly addresses: readonly string[];
-  /** Nodes of other clusters are passed over; undefined: the cluster is not known. */
+  /** Nodes of other clusters are skipped. Undefined if the cluster is not known. */
   readonly clusterId?: string | undefined;
   readonly login: Login;
   readonly searchMs: number;
@@ -101,7 +104,7 @@ export interface NodeSearch {
 export interface FoundNode {
   /** `host:port` of the HTTP server that has answered. */
   readonly address: string;
-  /** What it answered to `GET /v1/cluster`. */
+  /** Its response to `GET /v1/cluster`. */
   readonly map: JsonObject;
 }
 

@@ -1,15 +1,15 @@
 /**
- * What the attempts of one call have come to, and whether another one may follow. Both ways to a node report to it.
+ * Tracks the outcomes of a call's attempts and decides whether it may be retried. The HTTP and RESP transports both report to it.
  *
- * Reads may be tried again at any time. A write is tried again when it certainly was not done, or when a repeat does no harm: because the
- * node recognizes it by its stamp, or because writing the same twice changes nothing. A write that is given up while one of its attempts may
- * have been done ends with OUTCOME_UNKNOWN, whatever the last node has answered.
+ * Reads can always be retried. A write is retried if it definitely had no effect, or if a retry is harmless: either the node
+ * recognizes it by its idempotency key (`stamp`), or the write is idempotent. A write that is abandoned while one of its attempts
+ * may have taken effect fails with OUTCOME_UNKNOWN, whatever the last node responded.
  */
 import { type ErrorCode, QuoinError } from '../base/errors.js';
 import type { NodeAddress } from './node-choice.js';
 import type { WriteStamp } from './write-sessions.js';
 
-/** The node is in trouble, not the request: another node may answer. */
+/** Errors caused by the node rather than by the request, so that another node may succeed. */
 const TROUBLE_OF_THE_NODE: ReadonlySet<ErrorCode> = new Set([
   'STARTING',
   'SHUTTING_DOWN',
@@ -23,7 +23,7 @@ export function isTroubleOfNode({ code }: QuoinError): boolean {
   return TROUBLE_OF_THE_NODE.has(code);
 }
 
-/** The version that a write with the code OVERTAKEN has met. */
+/** Parses the newer version that an OVERTAKEN error reports. */
 function newerVersionIn({ message }: QuoinError): number {
   return Number(/\d+/.exec(message)?.[0] ?? 0);
 }
@@ -31,25 +31,25 @@ function newerVersionIn({ message }: QuoinError): number {
 /** One attempt of a call. */
 export interface Attempt {
   readonly node: NodeAddress;
-  /** How long the node may be silent. */
+  /** How long to wait for the node to send anything before the attempt times out. */
   readonly silenceMs: number;
-  /** Ends the attempt. */
+  /** Aborts the attempt. */
   readonly signal: AbortSignal;
-  /** By which the node recognizes a repeated write. */
+  /** The idempotency key by which the node recognizes a retried write. */
   readonly stamp: WriteStamp | undefined;
 }
 
 export class Attempts {
   readonly isWrite: boolean;
-  /** Writing the same again changes nothing, with a stamp or without. */
+  /** Whether the write is idempotent, even without a `stamp`. */
   readonly isRepeatable: boolean;
-  /** The same for all attempts; undefined: nodes do not recognize a repeat. */
+  /** The idempotency key, shared by all attempts. If it is undefined, nodes cannot recognize a retry. */
   stamp: WriteStamp | undefined;
-  /** Why an attempt may have been done although it had no success; undefined: none was. */
+  /** The error of a failed attempt that may still have taken effect, or undefined if there was no such attempt. */
   doubt: QuoinError | undefined;
-  /** How the latest attempt has failed. */
+  /** The error of the latest attempt. */
   last: QuoinError | undefined;
-  /** Some replicas may have taken a version that a newer one hides. */
+  /** Whether an attempt failed with OVERTAKEN. Some replicas may then have stored a version that a newer one hides. */
   #isOvertaken = false;
 
   constructor({ isWrite, isRepeatable }: { readonly isWrite: boolean; readonly isRepeatable: boolean }) {
@@ -57,7 +57,7 @@ export class Attempts {
     this.isRepeatable = isRepeatable;
   }
 
-  /** A node has refused the call. Returns the error with which the call ends; undefined: it may be tried again. */
+  /** Records that a node rejected the call. Returns the final error, or undefined if the call may be retried. */
   refused(failure: QuoinError): QuoinError | undefined {
     this.last = failure;
     if (failure.code === 'OVERTAKEN' && this.stamp !== undefined) return this.#overtaken(failure, this.stamp);
@@ -69,7 +69,7 @@ export class Attempts {
     return mayHelp ? undefined : failure;
   }
 
-  /** A node has not answered. `mayHaveArrived`: it may have carried the call out. Returns the same as `refused`. */
+  /** Records that a node did not respond. `mayHaveArrived` means that it may have executed the call. Returns the same as `refused`. */
   unanswered(failure: QuoinError, mayHaveArrived: boolean): QuoinError | undefined {
     this.last = failure;
     if (!this.isWrite || !mayHaveArrived) return undefined;
@@ -79,8 +79,9 @@ export class Attempts {
   }
 
   /**
-   * The error of a call that is over for the given reason: its time is up, or the client was closed. The failure of the last attempt tells more
-   * than that. `isPending`: an attempt has arrived at a node that has not answered.
+   * Returns the error for a call that is abandoned because it timed out or the client was closed. The last attempt's failure is
+   * included, since it is more informative than `reason`. `isPending` means that an attempt has reached a node that has not
+   * responded.
    */
   givenUp(reason: QuoinError, isPending: boolean): QuoinError {
     const { last } = this;
@@ -97,8 +98,8 @@ export class Attempts {
   }
 
   /**
-   * An eventual bucket has a newer version of the key. The write goes above it, unless an earlier attempt may have been done: then the newer
-   * version may have been written since.
+   * Handles an eventual bucket that has a newer version of the key. The write is retried with a higher version, unless an earlier
+   * attempt may have taken effect: the newer version may then have been written after it.
    */
   #overtaken(failure: QuoinError, stamp: WriteStamp): QuoinError | undefined {
     const { doubt } = this;

@@ -1,4 +1,4 @@
-/** The methods of a bucket that consist of others, for every way to the nodes. */
+/** The bucket methods that are built on other methods, shared by all transports. */
 import type { PlainReply } from '../base/plain-reply.js';
 import {
   type Bytes,
@@ -40,7 +40,7 @@ import { runTransaction, type TransactionalBucket, type TransactionStep } from '
 /** Calls that one `getMany` or `setMany` has in flight: enough to keep a connection busy. */
 const MANY_AT_ONCE = 1000;
 
-/** Rejects with the first failure, once nothing is in flight any more. */
+/** Rejects with the first failure, after all calls in flight have settled. */
 async function forEach<Item, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,
@@ -64,7 +64,7 @@ async function forEach<Item, Result>(
 }
 
 export abstract class BucketMethods implements TransactionalBucket, LockPlaces, CommandRunner {
-  /** What this process computes: the handles of one client share it. */
+  /** The `getOrSet` computations running in this process, shared by all handles of one client. */
   readonly #computations: Computations;
   readonly clock: ApplicationClock;
 

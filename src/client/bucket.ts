@@ -1,11 +1,12 @@
 /**
- * A bucket as an application holds it: the same handle over an embedded node (`quoin`) and over the network
+ * The application's handle on a bucket. It is the same over an embedded node (`quoin`) and over the network
  * (`quoin/client`). Keys are text (UTF-8) or bytes; values are bytes, text is encoded for you.
  *
  * Every method rejects with `QuoinError`: `code` is stable, `definite` says whether the operation certainly had no effect,
- * `retriable` whether trying again may help, `remedy` what to do. Writes are never done twice: retries inside are recognized. In
- * eventual buckets (`quorum` replication) a write that may have happened rejects with OUTCOME_UNKNOWN when another client has written the key since.
- * Bytes are taken when a method is called: what the caller does with its buffers afterwards does no harm.
+ * `retriable` whether trying again may help, `remedy` what to do. Writes are never applied twice: internal retries are
+ * deduplicated. In eventual buckets (`quorum` replication) a write that may have happened rejects with OUTCOME_UNKNOWN when
+ * another client has written the key since. Bytes are copied when a method is called, so the caller may modify its buffers
+ * afterwards.
  */
 import { QuoinError } from '../base/errors.js';
 import type { Change, Changes, WatchOptions } from './changes.js';
@@ -33,13 +34,13 @@ export interface Entry {
 
 export interface ReadOptions extends CallOptions {
   /**
-   * Eventual buckets only: replicas that must answer, from 1 to the bucket's n. Default: the bucket's r. Elsewhere it is refused
-   * with WRONG_ARGUMENTS, since every read is linearizable there.
+   * Eventual buckets only: the number of replicas that must respond, from 1 to the bucket's n. Default: the bucket's r. Other
+   * buckets reject it with WRONG_ARGUMENTS, since all their reads are linearizable.
    */
   readonly r?: number;
   /**
-   * Linearizable buckets only: any replica may answer that shows all that was acknowledged until this many milliseconds ago, and such reads
-   * are spread over the nodes. Default: the newest value. Embedded nodes refuse it.
+   * Linearizable buckets only: lets any replica respond that has every write acknowledged up to this many milliseconds ago. Such
+   * reads are spread over the nodes. Default: read the newest value. Embedded nodes reject this option.
    */
   readonly maxStalenessMs?: number;
 }
@@ -51,8 +52,8 @@ export interface ExpiryOptions extends ChangeOptions {
 
 export interface DeleteOptions extends ChangeOptions {
   /**
-   * Eventual buckets only: replicas that must have the write, from 1 to the bucket's n. Default: the bucket's w. Elsewhere it is
-   * refused with WRONG_ARGUMENTS, since a majority has every write there.
+   * Eventual buckets only: the number of replicas that must acknowledge the write, from 1 to the bucket's n. Default: the
+   * bucket's w. Other buckets reject it with WRONG_ARGUMENTS, since a majority has each of their writes.
    */
   readonly w?: number;
 }
@@ -69,19 +70,19 @@ export interface ScanOptions extends CallOptions {
 }
 
 export interface EntriesOptions extends ScanOptions {
-  /** The first key. Default: the beginning. */
+  /** The inclusive start of the range. Default: the first key. */
   readonly from?: Bytes;
-  /** The key before which the entries end. Default, and when it is empty: they go to the last key. */
+  /** The exclusive end of the range. If it is omitted or empty, the range extends to the last key. */
   readonly to?: Bytes;
   /** Begin with the last key. Default: false. */
   readonly reverse?: boolean;
-  /** Greatest number of entries. Default: all. */
+  /** Maximum number of entries. Default: all. */
   readonly limit?: number;
   /** Leave the values out, so that each is empty. Default: false. */
   readonly keysOnly?: boolean;
 }
 
-/** One of several entries. */
+/** An entry together with its key, as `entries` yields it. */
 export interface KeyedEntry {
   /** Bytes that are not valid UTF-8 become replacement characters: see `keyBytes`. */
   readonly key: string;
@@ -90,7 +91,7 @@ export interface KeyedEntry {
   readonly version: number;
 }
 
-/** Within `Bucket.transaction`. Its writes are done at the end. */
+/** The handle that `Bucket.transaction` passes to its callback. Writes are buffered and applied at commit. */
 export interface Transaction {
   get(key: Bytes): Promise<Buffer | undefined>;
   getText(key: Bytes): Promise<string | undefined>;
@@ -113,11 +114,11 @@ export type JsonChange<Value> = Omit<Change, 'type' | 'value'> &
   );
 
 /**
- * A bucket whose values are JSON. What reads rejects with WRONG_TYPE when a value is not JSON, or not as the schema wants it; what writes rejects with
- * WRONG_ARGUMENTS and writes nothing.
+ * A bucket whose values are JSON. Reads reject with WRONG_TYPE if a value is not JSON or does not match the schema. Writes of
+ * such a value reject with WRONG_ARGUMENTS and write nothing.
  */
 export interface JsonBucket<Input, Output = Input> {
-  /** The bucket itself, for all that has nothing to do with values. */
+  /** The underlying bucket, for operations that do not involve values. */
   readonly bucket: Bucket;
   get(key: Bytes, options?: ReadOptions): Promise<Output | undefined>;
   getEntry(key: Bytes, options?: ReadOptions): Promise<JsonEntry<Output> | undefined>;
@@ -131,7 +132,7 @@ export interface JsonBucket<Input, Output = Input> {
     options?: ExpiryOptions,
   ): Promise<number | undefined>;
   getOrSet(key: Bytes, compute: () => Input | Promise<Input>, options?: WriteOptions): Promise<Output>;
-  /** This loop and that of `watch` leave out the records that `lock`, `once` and `getOrSet` keep in the bucket. */
+  /** `entries` and `watch` skip the records that `lock`, `once` and `getOrSet` keep in the bucket. */
   entries(options?: Omit<EntriesOptions, 'keysOnly'>): AsyncIterable<JsonKeyedEntry<Output>>;
   watch(options?: WatchOptions): Changes<JsonChange<Output>>;
 }
@@ -146,15 +147,15 @@ export interface Bucket {
   getEntry(key: Bytes, options?: ReadOptions): Promise<Entry | undefined>;
   /** Writes and returns the new version. */
   set(key: Bytes, value: Bytes, options?: WriteOptions): Promise<number>;
-  /** The values of these keys, in their order. The keys are read one by one, many at a time. */
+  /** Returns the values of these keys, in the same order. The keys are read individually and concurrently. */
   getMany(keys: Iterable<Bytes>, options?: ReadOptions): Promise<(Buffer | undefined)[]>;
   /**
-   * Writes these keys one by one, many at a time, and returns their versions. When one fails, others may have been written. `transaction` writes all
-   * or none.
+   * Writes these keys individually and concurrently, and returns their versions. If one write fails, others may have succeeded.
+   * Use `transaction` to write all or none.
    */
   setMany(entries: Iterable<readonly [key: Bytes, value: Bytes]>, options?: WriteOptions): Promise<number[]>;
   has(key: Bytes, options?: HasOptions): Promise<boolean>;
-  /** True when there was something to delete; in eventual buckets, as far as the replicas that answered know. */
+  /** Returns whether the key existed; in eventual buckets, as far as the responding replicas know. */
   delete(key: Bytes, options?: DeleteOptions): Promise<boolean>;
   /**
    * Writes only when the key still has the expected version (`'absent'`: when there is no such key). Returns the new
@@ -167,30 +168,34 @@ export interface Bucket {
     options?: ExpiryOptions,
   ): Promise<number | undefined>;
   /**
-   * Adds a whole number to the integer that the key holds as text, and returns the sum. A key that is not there counts as 0 and gets `ttlMs`; one that
-   * is there keeps its time to live. Eventual buckets refuse it with READ_MODIFY_WRITE, and so they do `touch`, `getAndDelete` and `transaction`.
+   * Adds an integer to the one that the key holds as text, and returns the sum. A missing key counts as 0 and gets `ttlMs`; an
+   * existing key keeps its time to live. Eventual buckets reject this with READ_MODIFY_WRITE, as they do `touch`, `getAndDelete`
+   * and `transaction`.
    */
   increment(key: Bytes, by?: number, options?: ExpiryOptions): Promise<number>;
-  /** Gives the key another time to live, in milliseconds; 0: it never expires. True when there is such a key. */
+  /** Sets the key's time to live in milliseconds; 0 means that it never expires. Returns whether the key exists. */
   touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean>;
   /** Removes the key and returns the value that it had. */
   getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined>;
   /**
-   * The value, which `compute` gives when there is none: one caller computes it, and all others in this process wait for that. In linearizable buckets
-   * those of other processes wait, too. A value that was written meanwhile stays, and is returned.
+   * Returns the value, calling `compute` to create it if the key is missing. One caller computes it while all others in this
+   * process wait; in linearizable buckets, callers in other processes wait too. A value that was written in the meantime is kept
+   * and returned.
    */
   getOrSet(key: Bytes, compute: () => Bytes | Promise<Bytes>, options?: WriteOptions): Promise<Buffer>;
   /**
-   * Runs `work`, and then does all its writes together, if nothing that it has read was changed meanwhile. Else `work` runs again, so it should do
-   * nothing but read and write through `tx`. After many conflicts it rejects with CONDITION_FAILED. All keys must live in one slot.
+   * Runs `work`, then commits all its writes atomically if nothing that it read has changed. Otherwise `work` runs again, so it
+   * should have no effects other than through `tx`. After many conflicts the call rejects with CONDITION_FAILED. All keys must be
+   * in one slot.
    */
   transaction<Result>(work: (tx: Transaction) => Promise<Result>, options?: ChangeOptions): Promise<Result>;
   /** The same bucket with JSON values. A schema checks each value that is written or read. */
   json<Value>(): JsonBucket<Value>;
   json<Input, Output>(schema: StandardSchema<Input, Output>): JsonBucket<Input, Output>;
   /**
-   * The hash under a key. This and the following handles ask the cluster only when one of their methods is called. Eventual buckets refuse these with
-   * NOT_SUPPORTED, and a key that holds something else with WRONG_TYPE. See docs/collections.md.
+   * Returns a handle on the hash at a key. This and the following handles contact the cluster only when one of their methods is
+   * called. The methods reject with NOT_SUPPORTED in eventual buckets, and with WRONG_TYPE if the key holds another type. See
+   * docs/collections.md.
    */
   hash(key: Bytes): HashHandle;
   list(key: Bytes): ListHandle;
@@ -203,17 +208,18 @@ export interface Bucket {
    * eventual bucket one replica answers for each part of the keys, so there is no r to choose.
    */
   scan(options?: ScanOptions): AsyncIterable<string>;
-  /** The same as bytes, for keys that are not text. */
+  /** Like `scan`, but yields bytes, for keys that are not text. */
   scanBytes(options?: ScanOptions): AsyncIterable<Buffer>;
   /**
-   * Keys with their values, in the order of the keys' bytes. Each entry is as recent as `get` would show it, but they are read page by page: the
-   * whole does not show one moment. Unless the keys live together, each page reads all keys of the bucket: `scan` is cheaper where order does
-   * not matter.
+   * Keys with their values, in the order of the keys' bytes. Each entry is as recent as `get` would show it, but they are read
+   * page by page: the result is not a consistent snapshot. Unless the keys live together, each page reads all keys of the bucket:
+   * `scan` is cheaper where order does not matter.
    */
   entries(options?: EntriesOptions): AsyncIterable<KeyedEntry>;
   /**
-   * The changes of keys, from now on or behind a position, until the loop ends. Nothing is missed and nothing comes twice, also when nodes
-   * fail. A watcher that was away for too long gets a `reset`, then all present keys. Eventual buckets refuse it with NOT_SUPPORTED.
+   * Yields the changes of keys, from now on or after a position, until the loop ends. No change is missed or delivered twice,
+   * even when nodes fail. A watcher that has fallen too far behind gets a `reset`, followed by all current keys. Eventual buckets
+   * reject this with NOT_SUPPORTED.
    */
   watch(options?: WatchOptions): Changes;
   /**
@@ -227,8 +233,8 @@ export interface Bucket {
     options?: LockOptions,
   ): Promise<Result>;
   /**
-   * Runs `work` in one of all processes that call this, the leader, and in another one when the leader has lost that place. Resolves when `work` has returned in
-   * this process, which gives the place up.
+   * Runs `work` in one of the processes that call this, the leader, and in another one if the leader loses its leadership.
+   * Resolves when `work` has returned in this process, which then resigns.
    */
   elect<Result>(
     name: Bytes,
@@ -236,13 +242,13 @@ export interface Bucket {
     options?: ElectionOptions,
   ): Promise<Result>;
   /**
-   * Runs `job` at the times of a cron expression, each time in one of all processes that call this: `once('nightly', '0 3 * * *', report)`. Goes on until
-   * `stop` is called on what it returns.
+   * Runs `job` on a cron schedule, each time in only one of the processes that call this: `once('nightly', '0 3 * * *', report)`.
+   * Continues until `stop` is called on the returned object.
    */
   once(name: string, times: string, job: (run: JobRun) => unknown, options?: JobOptions): ScheduledJob;
 }
 
-/** Text as UTF-8; bytes as a view of themselves. Throws WRONG_ARGUMENTS for anything else. */
+/** Encodes text as UTF-8, and wraps bytes without copying them. Throws WRONG_ARGUMENTS for anything else. */
 export function toBuffer(bytes: Bytes): Buffer {
   if (typeof bytes === 'string') return Buffer.from(bytes, 'utf8');
   // Not instanceof: bytes may come from another realm (a test runner's, a vm context's).
@@ -251,7 +257,7 @@ export function toBuffer(bytes: Bytes): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Bytes of our own: the caller may change its own as soon as the method has returned. */
+/** Returns a copy, because the caller may modify its buffer as soon as the method has returned. */
 export function ownBytes(bytes: Bytes): Buffer {
   return typeof bytes === 'string' ? Buffer.from(bytes, 'utf8') : Buffer.from(toBuffer(bytes));
 }

@@ -1,4 +1,4 @@
-/** A call as the caller (`caller.ts`) carries it to the cluster. */
+/** A call that `Caller` (`caller.ts`) sends to the cluster. */
 import { QuoinError } from '../base/errors.js';
 import type { Attempt } from './attempts.js';
 import type { HttpAnswer, HttpRequest } from './exchange.js';
@@ -7,7 +7,7 @@ import type { NodeChoice } from './node-choice.js';
 import { errorIn } from './problem.js';
 import type { RedisTransport } from './redis-transport.js';
 
-/** The ways to nodes. */
+/** The HTTP and RESP transports. */
 export interface Transports {
   readonly http: HttpTransport;
   readonly redis: RedisTransport;
@@ -15,44 +15,47 @@ export interface Transports {
 
 export abstract class Call<Result> {
   abstract get isWrite(): boolean;
-  /** Of what the call holds in memory. */
+  /** The memory that the call holds. */
   abstract get sizeBytes(): number;
 
-  /** The bucket whose keys it is about; undefined: it concerns the cluster or its buckets, where a repeated write is not recognized. */
+  /**
+   * The bucket whose keys the call accesses. Undefined for calls that manage the cluster or its buckets, where nodes do not
+   * recognize a retried write.
+   */
   get bucket(): string | undefined {
     return undefined;
   }
 
-  /** Its name in traces; undefined: it has none there. */
+  /** The call's name in traces, or undefined if it has none. */
   get operation(): string | undefined {
     return undefined;
   }
 
-  /** Writing the same twice changes nothing. */
+  /** Whether the write is idempotent. */
   get isRepeatable(): boolean {
     return false;
   }
 
-  /** A node may take all the time of the call. */
+  /** Whether a single attempt may use the call's whole timeout. */
   get isPatient(): boolean {
     return false;
   }
 
-  /** How long one node may be silent; undefined: as for most calls. */
+  /** How long to wait for one node to send anything, or undefined for the default attempt timeout. */
   get silenceMs(): number | undefined {
     return undefined;
   }
 
-  /** The nodes that can answer it. */
+  /** Returns the nodes that can serve the call. */
   abstract nodesAmong(transports: Transports): NodeChoice;
-  /** Rejects with the node's refusal as `QuoinError`, and with `NoAnswer` when the node does not answer. */
+  /** Rejects with a `QuoinError` if the node returns an error, and with `NoAnswer` if it does not respond. */
   abstract attempt(transports: Transports, attempt: Attempt): Promise<Result>;
 }
 
-/** A call that is a request of `docs/http.md`. */
+/** A call to the HTTP API (`docs/http.md`). */
 export abstract class HttpCall<Result> extends Call<Result> {
   abstract request(): HttpRequest;
-  /** `answer`: a success, or the 404 that says that there is no such key. `url`: the node's. */
+  /** Decodes the response, which is either a success or the 404 for a missing key. `url` is the node's address. */
   abstract resultOfAnswer(answer: HttpAnswer, url: string): Result;
 
   override nodesAmong({ http }: Transports): NodeChoice {

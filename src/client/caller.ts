@@ -1,12 +1,13 @@
 /**
- * Carries calls to the cluster. It knows the nodes, chooses one for each call, and tries again at another one until the call has an outcome or its
- * time is up.
+ * Sends calls to the cluster. It tracks the nodes, chooses one for each call, and retries on others until the call has an outcome
+ * or times out.
  *
- * There are two ways to a node. Over the Redis protocol calls on keys go straight to the leader of their slot, many in flight on one connection.
- * All others go over HTTP, and so do calls on keys while there is no such connection, with long values, and when a node could not answer.
+ * There are two transports. Calls on keys go over the Redis protocol straight to the leader of their slot, pipelined on one
+ * connection. All other calls go over HTTP. So do calls on keys while there is no such connection, when the value is long, or
+ * when a node could not serve them.
  *
- * Invariants: every call settles at its deadline or soon after; calls in flight, those that wait behind them and the bytes of all are bounded; a
- * write keeps its stamp through all its attempts, whichever way they go, so it happens once.
+ * Invariants: every call settles at its deadline or soon after; the calls in flight, the queued calls and their total bytes are
+ * bounded; a write keeps its idempotency key (`stamp`) across all attempts and both transports, so it is applied once.
  */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -32,33 +33,33 @@ import { onAbort, unlessAborted } from './signals.js';
 import { runTraced, tracerProvider } from './tracing.js';
 import { WriteSessions, type WriteStamp } from './write-sessions.js';
 
-/** How often a call is sent over the Redis protocol before it goes on over HTTP, which has pauses between attempts. */
+/** How many times a call is sent over the Redis protocol before it falls back to HTTP, which backs off between attempts. */
 const MAX_PIPELINED_ATTEMPTS = 3;
-/** The front of the queue that is done with is cut off now and then, so that each call costs the same. */
+/** The consumed front of the queue is dropped once it has this many calls, which amortizes the cost of dequeuing. */
 const COMPACTED_LENGTH = 1024;
 
-/** For something to happen. Proxies on the way may end silent connections after half a minute. */
+/** The longest duration of one long poll. Proxies may close idle connections after half a minute. */
 const LONGEST_WAIT_MS = 10_000;
 
 const DEFAULT_ATTEMPT_TIMEOUT_MS = 4000;
-/** A session of writes has as many open. */
+/** Equal to the number of outstanding writes that a session allows. */
 export const MAX_INFLIGHT = 1024;
 const DEFAULT_HTTP_INFLIGHT = 64;
 
 export interface CallerOptions {
   /** HTTP addresses, or those of the Redis protocol. */
   readonly nodes: readonly NodeAddress[];
-  /** Where nodes speak the Redis protocol, for calls that are commands of it; undefined: there are none. */
+  /** The RESP addresses of nodes, for calls that are Redis commands. Undefined if there are no such calls. */
   readonly redis?: Pick<RedisTransportOptions, 'places' | 'clusterId' | 'goesRound'>;
   readonly login: Login;
-  /** For a call with all its attempts. */
+  /** The timeout of a call, including all its attempts. */
   readonly timeoutMs: number;
-  /** How long one node may be silent before another is asked. */
+  /** How long to wait for one node to send anything before trying another. */
   readonly attemptTimeoutMs?: number | undefined;
   readonly maxInflight?: number | undefined;
-  /** Do writes carry stamps, by which nodes recognize a repeat? Default: true. */
+  /** Whether writes carry idempotency keys, by which nodes recognize a retry. Default: true. */
   readonly exactlyOnce?: boolean;
-  /** False: it makes a few calls only, for which connections to all leaders are not worth their cost. Default: true. */
+  /** Whether to connect to all leaders. That is not worth its cost for a client that makes only a few calls. Default: true. */
   readonly linksLeaders?: boolean;
 }
 
@@ -98,7 +99,7 @@ class CallInFlight<Result> implements PendingRequest {
     return this.#call.sizeBytes;
   }
 
-  /** Its turn has come. */
+  /** Sends the call once an in-flight slot is free. */
   start(nowMs: number): void {
     this.#hasStarted = true;
     if (this.#signal?.aborted === true) {
@@ -115,7 +116,7 @@ class CallInFlight<Result> implements PendingRequest {
     this.#send(nowMs);
   }
 
-  /** Sends the call to the leader of its key, or goes from node to node where there is no connection for that. */
+  /** Sends the call to the leader of its key, or tries the nodes one by one if there is no connection for that. */
   #send(nowMs: number): void {
     const call = this.#call;
     if (call instanceof KeyCall && call.isPipelined && this.#pipelinedAttempts++ < MAX_PIPELINED_ATTEMPTS) {
@@ -158,7 +159,7 @@ class CallInFlight<Result> implements PendingRequest {
     else if (final !== undefined) this.#fail(final);
     else {
       links?.noteTrouble();
-      // Without a version it depends on the bucket whether a write may be repeated, which is asked for over HTTP.
+      // Whether a write without a version may be retried depends on the bucket, which is looked up over HTTP.
       if (isWrite && this.#attempts.stamp?.hasVersion !== true) this.#askNodes();
       else this.#send(performance.now());
     }
@@ -187,7 +188,7 @@ class CallInFlight<Result> implements PendingRequest {
     this.#reject(error);
   }
 
-  /** The application no longer waits. A call that waits for its turn keeps its place until then. */
+  /** Handles an abort by the application. A queued call is rejected now, but stays in the queue until it is dequeued. */
   readonly #abort = (): void => {
     const reason: unknown = this.#signal?.reason;
     if (this.#hasStarted) this.#fail(reason);
@@ -204,11 +205,11 @@ class CallInFlight<Result> implements PendingRequest {
 }
 
 export class Caller implements Transports {
-  /** Undefined where the runtime has no TCP connections, or they are not wanted. */
+  /** Undefined if the runtime has no TCP connections, or `linksLeaders` is false. */
   readonly links: LeaderLinks | undefined;
-  /** Of all handles on buckets. */
+  /** The `getOrSet` computations, shared by all bucket handles. */
   readonly computations = new Computations();
-  /** Undefined where the runtime has no TCP connections, or they are not wanted. */
+  /** Undefined if the runtime has no TCP connections, or `linksLeaders` is false. */
   readonly presence: Presence | undefined;
   isClosed = false;
   readonly #options: CallerOptions;
@@ -218,13 +219,13 @@ export class Caller implements Transports {
   readonly http: HttpTransport;
   readonly redis: RedisTransport;
   readonly nodes: KnownNodes;
-  /** Of the calls that go from node to node. */
+  /** The abort controllers of the calls in `askNodes` and `askInBackground`. */
   readonly #endings = new Set<AbortController>();
-  /** It answers what is asked in the background. */
+  /** The node that serves background requests. */
   #backgroundNode: NodeAddress | undefined;
   #inFlight = 0;
   #heldBytes = 0;
-  /** Calls that wait for their turn, from `#first` on. */
+  /** Calls waiting for an in-flight slot, starting at index `#first`. */
   #queue: CallInFlight<unknown>[] = [];
   #first = 0;
   #isStarting = false;
@@ -287,7 +288,7 @@ export class Caller implements Transports {
     });
   }
 
-  /** Ends all connections and all calls. */
+  /** Closes all connections and fails all calls. */
   close(): void {
     this.isClosed = true;
     this.presence?.close();
@@ -298,12 +299,12 @@ export class Caller implements Transports {
     this.redis.close();
   }
 
-  /** For a write that begins; undefined: it is not to be sent twice. */
+  /** Returns the idempotency key for a new write, or undefined if writes must not be sent twice. */
   newStamp(): WriteStamp | undefined {
     return this.#options.exactlyOnce === false ? undefined : this.#sessions.begin();
   }
 
-  /** Waits for an answer that may take long, and holds up no other call. `waitMs`: less than the time of a call. */
+  /** Runs a long poll, which does not take an in-flight slot. The `waitMs` passed to `callFor` is shorter than the call timeout. */
   async wait<Result>(callFor: (waitMs: number) => Call<Result>, signal: AbortSignal): Promise<Result> {
     signal.throwIfAborted();
     if (this.isClosed) throw new QuoinError('CLOSED', 'the client is closed');
@@ -314,13 +315,13 @@ export class Caller implements Transports {
   }
 
   /**
-   * Asks one node, which may take `waitMs` longer than for any other answer. It keeps no process alive. Rejects with `QuoinError`, and asks another node
-   * the next time.
+   * Sends a call to one node, allowing it `waitMs` more than the usual attempt timeout. The request does not keep the process
+   * alive. On failure it rejects with `QuoinError`, and the next call uses another node.
    */
   async askInBackground<Result>(call: Call<Result>, waitMs: number): Promise<Result> {
     if (this.isClosed) throw new QuoinError('CLOSED', 'the client is closed');
     const nodes = call.nodesAmong(this);
-    // By chance, so that clients spread over all nodes.
+    // Pick a random node, so that clients spread over all nodes.
     const node = this.#backgroundNode ?? nodes.all[Math.floor(Math.random() * nodes.all.length)]!;
     this.#backgroundNode = node;
     const ending = new AbortController();
@@ -337,7 +338,7 @@ export class Caller implements Transports {
     }
   }
 
-  /** Takes a call from node to node until it has an outcome or its time is up. Rejects with `QuoinError`. */
+  /** Tries the call on one node after another until it has an outcome or times out. Rejects with `QuoinError`. */
   async askNodes<Result>(
     call: Call<Result>,
     attempts: Attempts,
@@ -367,11 +368,11 @@ export class Caller implements Transports {
     return new QuoinError('TIMEOUT', `no answer within ${this.#options.timeoutMs} ms`);
   }
 
-  /** A call has settled: the next one takes its place. */
+  /** Releases the in-flight slot of a settled call and starts queued calls. */
   ended(call: { readonly sizeBytes: number }): void {
     this.#heldBytes -= call.sizeBytes;
     this.#inFlight--;
-    // Calls whose time is up end within the loop.
+    // A call that has already timed out settles inside the loop below and re-enters this method.
     if (this.#first === this.#queue.length || this.#isStarting) return;
     this.#isStarting = true;
     const nowMs = performance.now();

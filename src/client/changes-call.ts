@@ -1,4 +1,4 @@
-/** Changes of a bucket behind a position: a watch asks for one answer after the other. */
+/** Requests the changes of a bucket after a position. A watch sends one such request after another. */
 import { HttpCall, unexpectedAnswer } from './call.js';
 import { type Change, type ChangesRead, changeOf } from './changes.js';
 import type { HttpAnswer, HttpRequest } from './exchange.js';
@@ -22,7 +22,7 @@ export class ChangesCall extends HttpCall<ChangesRead> {
     return this.#path.length;
   }
 
-  /** A node answers when there are changes. */
+  /** This is a long poll: the node responds when there are changes. */
   override get isPatient(): boolean {
     return true;
   }

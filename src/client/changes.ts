@@ -1,6 +1,6 @@
 /**
- * The changes of a bucket, as an application iterates them. The iterator asks for one answer after the other, each from any node, and goes
- * on behind the last change that it has got.
+ * The iterator over the changes of a bucket. It sends one request after another, each to any node, and resumes after the last
+ * change that it received.
  */
 import { QuoinError } from '../base/errors.js';
 import type { CallOptions } from './inputs.js';
@@ -9,15 +9,15 @@ import { onAbort, pause } from './signals.js';
 export interface WatchOptions extends CallOptions {
   /** Only keys that begin with this. Default: all. */
   readonly prefix?: string | Uint8Array;
-  /** The position of a change, behind which to go on. '0': begin with all present keys. Default: from now on. */
+  /** The position of the change after which to resume. '0' starts with all current keys. Default: from now on. */
   readonly after?: string;
 }
 
 /** What has happened to a key. Changes of one transaction follow each other, with the same position. */
 export interface Change {
   /**
-   * `put`, `delete`; `expire`: its time to live was over; `evict`: it made room, or was not used for too long. `reset`: earlier changes do not
-   * count any more, and all present keys follow as `put`.
+   * `put` or `delete`; `expire` if the key's time to live ran out; `evict` if it was removed to free space or was idle for too
+   * long. `reset` means that the watcher must drop its state; all current keys follow as `put`.
    */
   readonly type: 'put' | 'delete' | 'expire' | 'evict' | 'reset';
   /** As text. Bytes that are not valid UTF-8 become replacement characters: see `keyBytes`. Empty for `reset`. */
@@ -25,29 +25,32 @@ export interface Change {
   readonly keyBytes: Buffer;
   /** Undefined unless the type is `put`. */
   readonly value: Buffer | undefined;
-  /** Of the key. 0 for `reset`. */
+  /** The version of the key, or 0 for `reset`. */
   readonly version: number;
-  /** For `after`: a watch that continues here gets all that follows this change and the others of its transaction. */
+  /** Pass this as `after` to resume a watch after this change and the others of its transaction. */
   readonly position: string;
 }
 
-/** An endless iteration, until the loop ends. After an abort of its signal it rejects with the signal's reason. */
+/** An iteration that continues until the consumer ends the loop. If its signal is aborted, it rejects with the signal's reason. */
 export interface Changes<Item = Change> extends AsyncIterableIterator<Item> {
-  /** Resolves when the watch has begun: every later change will come. Rejects as the iteration does. */
+  /**
+   * Resolves when the watch is established, so that every later change will be delivered. Rejects with the same errors as the
+   * iteration.
+   */
   readonly begun: Promise<void>;
 }
 
-/** One answer. */
+/** One response of a watch. */
 export interface ChangesRead {
   readonly changes: readonly Change[];
   readonly position: string;
 }
 
-/** Waits for changes behind a position; without one it only finds out where a watch begins. */
+/** Waits for changes after a position. Without a position it only returns where a new watch starts. */
 export type ReadChanges = (after: string | undefined, signal: AbortSignal) => Promise<ChangesRead>;
 
 const NO_BYTES = Buffer.alloc(0);
-/** After a failure that may pass: some node will answer again. */
+/** The delay before retrying after a transient failure. */
 const PAUSE_MS = 100;
 
 export function changeOf(
@@ -69,7 +72,7 @@ export class ChangeIterator implements Changes {
   #position: string | undefined;
   #changes: readonly Change[] = [];
   #next = 0;
-  /** Calls of `next` wait for each other. */
+  /** Serializes calls of `next`. */
   #turn: Promise<unknown>;
 
   constructor(read: ReadChanges, after: string | undefined, signal?: AbortSignal) {
@@ -80,7 +83,7 @@ export class ChangeIterator implements Changes {
     this.#position = after;
     this.begun = after === undefined || signal?.aborted === true ? this.#ask() : Promise.resolve();
     this.#turn = this.begun;
-    // The iteration reports it, if there is one.
+    // Avoid an unhandled rejection. The iteration, if there is one, reports the error.
     this.begun.catch(() => {});
   }
 

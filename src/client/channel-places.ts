@@ -1,4 +1,4 @@
-/** Where a client publishes and subscribes: at any node of the cluster, over its Redis port. */
+/** Opens the connection on which a client publishes and subscribes, to the Redis port of any node. */
 import { asError, QuoinError } from '../base/errors.js';
 import type { KnownNodes } from './known-nodes.js';
 import type { Login } from './login.js';
@@ -16,10 +16,10 @@ export class ClusterPlaces implements ChannelPlaces {
   readonly #login: Login;
   readonly #silenceMs: number;
   readonly #isPatient: boolean;
-  /** The node with which the next connection begins, so that clients spread over the nodes. */
+  /** The index of the node to try next. It starts at random, so that clients spread over the nodes. */
   #turn = Math.floor(Math.random() * 1024);
 
-  /** `isPatient`: late answers end no connection. */
+  /** If `isPatient` is true, a late response does not close the connection. */
   constructor(nodes: KnownNodes, login: Login, silenceMs: number, isPatient = false) {
     this.#nodes = nodes;
     this.#login = login;

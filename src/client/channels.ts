@@ -1,7 +1,8 @@
 /**
  * Publish/subscribe of one client, over one connection of its own.
  *
- * When the connection is lost, another one is made, and all subscriptions begin again there: each says then that messages may have been missed.
+ * When the connection is lost, another one is made, and all subscriptions are renewed on it. Each then reports that messages may
+ * have been missed.
  *
  * Invariants: a message is sent once at most; the process stays alive while there are subscriptions.
  */
@@ -17,7 +18,7 @@ import { ChannelSubscription, type SubscribeOptions, type Subscription } from '.
 
 const FIRST_PAUSE_MS = 50;
 const LONGEST_PAUSE_MS = 2000;
-/** A connection without an answer to the last of these is given up. */
+/** The interval between pings. A connection that does not answer a ping is closed. */
 const PING_INTERVAL_MS = 4000;
 
 const OPTIONS = new KnownOptions<SubscribeOptions>('subscribe', { signal: true });
@@ -27,7 +28,7 @@ const NEVER = new AbortController().signal;
 export interface Messaging {
   /** Sends a message to all subscribers of a channel in the cluster, and resolves to their number. */
   publish(channel: string, message: Bytes, options?: CallOptions): Promise<number>;
-  /** Subscribes to a channel, at once; the messages come in a loop (`for await`). */
+  /** Subscribes to a channel immediately. Read the messages with `for await`. */
   subscribe(channel: string, options?: SubscribeOptions): Subscription;
 }
 
@@ -45,11 +46,11 @@ export class Channels implements Messaging, MessageListener {
   #connecting: Promise<RespClient> | undefined;
   /** The usable connection. */
   #client: RespClient | undefined;
-  /** Why the last attempt failed. */
+  /** The error of the last connection attempt. */
   #problem: QuoinError | undefined;
-  /** Calls that wait for a connection. */
+  /** The number of calls waiting for a connection. */
   #waiting = 0;
-  /** Notices a node that hangs, and holds the process. */
+  /** The ping timer. It detects a hung node and keeps the process alive. */
   #pinging: NodeJS.Timeout | undefined;
 
   /** `timeoutMs`: how long a call may wait for a connection. */
@@ -104,7 +105,7 @@ export class Channels implements Messaging, MessageListener {
     this.#client?.close();
   }
 
-  /** Begins a subscription, and again after each loss of the connection, until it is over. Never rejects. */
+  /** Subscribes, and resubscribes after each lost connection, until the subscription ends. Never rejects. */
   async #keep(subscription: ChannelSubscription): Promise<void> {
     try {
       let client = await this.#connected();
@@ -118,14 +119,14 @@ export class Channels implements Messaging, MessageListener {
     }
   }
 
-  /** Rejects when the cluster refuses the subscription for good. */
+  /** Rejects if the subscription fails with an error that is not retriable. */
   #begin(subscription: ChannelSubscription, client: RespClient): Promise<void> {
     return new Promise((resolve, reject) => {
       client.send(['SUBSCRIBE', subscription.channel], (error, value) => {
         const failure = value instanceof RespError ? failureOf(value) : undefined;
         if (failure?.retriable === false) reject(failure);
         else {
-          // Another node may take it.
+          // Reconnect, since another node may accept the subscription.
           if (failure !== undefined) client.close();
           else if (error === undefined) subscription.began();
           resolve();
@@ -166,7 +167,7 @@ export class Channels implements Messaging, MessageListener {
     return this.#connecting;
   }
 
-  /** Tries until there is a connection, as long as it is needed. */
+  /** Retries until a connection is made or is no longer needed. */
   async #reach(): Promise<RespClient> {
     const { signal } = this.#ending;
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs)) {

@@ -28,32 +28,33 @@ import { readNodeUrls, type TypedNode } from './node-urls.js';
 import { builtinModule } from './platform.js';
 import type { TlsOptions } from './tls.js';
 
-/** Longer than a node waits for a leader, so that its own answer comes first. */
+/** Longer than a node waits for a leader, so that the node's own error arrives first. */
 const DEFAULT_TIMEOUT_MS = LIMITS.requestTimeoutMs + 5000;
 const MAX_TIMEOUT_MS = 3_600_000;
 
 export interface ConnectOptions {
   /**
-   * Addresses of nodes, as `QUOIN_URL` has them for the command line: `redis://host:port` or `http://host:port`, with TLS `rediss://` and
-   * `https://`, also several in one text with commas. One leads to all nodes; several make for fail-over from the first call on. An HTTP
-   * address may be that of a `quoin proxy`. A user stands in front of the host, as in `redis://app:secret@db-1:7001`, or in `username` and
-   * `password`. Browsers and edge runtimes need HTTP addresses.
+   * Addresses of nodes, in the format of the command line's `QUOIN_URL`: `redis://host:port` or `http://host:port`, with TLS
+   * `rediss://` and `https://`, and one string may list several, separated by commas. One address is enough to discover all
+   * nodes; with several, even the first call can fail over. An HTTP address may be that of a `quoin proxy`. Credentials go before
+   * the host, as in `redis://app:secret@db-1:7001`, or in `username` and `password`. Browsers and edge runtimes need HTTP
+   * addresses.
    */
   readonly nodes: readonly string[];
-  /** The user that the client is at every node. Default: the user in an address, else the default user. */
+  /** The user to log in as on every node. Default: the user in an address, else the default user. */
   readonly username?: string;
   readonly password?: string;
-  /** For addresses with TLS: whose certificates the nodes have, and the client's own. */
+  /** For addresses with TLS: the certificate authority of the nodes, and the client's own certificate. */
   readonly tls?: TlsOptions;
   /** A call that has not succeeded by then is given up, in milliseconds. Default: 15000. */
   readonly timeoutMs?: number;
-  /** How long one node may be silent before another is asked, in milliseconds. Default: 4000. */
+  /** How long to wait for one node to send anything before trying another, in milliseconds. Default: 4000. */
   readonly attemptTimeoutMs?: number;
-  /** Calls in flight at one time, from 1 to 1024; more wait for their turn. Default: 1024, of which 64 over HTTP. */
+  /** Maximum calls in flight, from 1 to 1024; further calls are queued. Default: 1024, of which 64 over HTTP. */
   readonly maxInflight?: number;
   /**
-   * Writes travel under a session, so that one whose answer was lost is sent again and still happens once. False: such a
-   * write ends with OUTCOME_UNKNOWN instead. Default: true.
+   * Whether writes use a session, so that a write whose response was lost is retried and still applied once. If false, such a
+   * write fails with OUTCOME_UNKNOWN instead. Default: true.
    */
   readonly session?: boolean;
 }
@@ -73,8 +74,8 @@ const TLS_OPTIONS = new KnownOptions<TlsOptions>('connect: tls', { ca: true, cer
 /** A connection to a cluster. It keeps no process alive; `close` ends it at once. */
 export interface Client extends Messaging, BucketCreator {
   /**
-   * A handle on a bucket (default: the one in the path of a Redis address, else `default`). Whether the bucket exists shows with the first call. Throws WRONG_ARGUMENTS
-   * for an invalid bucket name or options.
+   * A handle on a bucket (default: the one in the path of a Redis address, else `default`). A missing bucket is reported only by
+   * the first call. Throws WRONG_ARGUMENTS for an invalid bucket name or options.
    */
   bucket(name?: string, options?: HandleOptions): Bucket;
   /**
@@ -89,7 +90,7 @@ function wholeNumber(name: string, value: number | undefined, max: number): numb
   throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a whole number from 1 to ${max}`);
 }
 
-/** Undefined: connections are not encrypted. */
+/** Returns undefined if connections are not encrypted. */
 function tlsOf(nodes: readonly TypedNode[], { tls }: ConnectOptions): TlsOptions | undefined {
   const secure = nodes.filter(({ isSecure }) => isSecure);
   if (secure.length === nodes.length) return tls ?? {};
@@ -109,7 +110,7 @@ function loginOf(nodes: readonly TypedNode[], { username, password }: ConnectOpt
   return { username: name, password: secret };
 }
 
-/** Each address once. */
+/** Parses the configured addresses and removes duplicates. */
 function nodesIn({ nodes, tls }: ConnectOptions): readonly TypedNode[] {
   const texts: readonly unknown[] = Array.isArray(nodes) ? nodes : [];
   const typed = texts.flatMap((text) => {
@@ -130,7 +131,7 @@ function nodesIn({ nodes, tls }: ConnectOptions): readonly TypedNode[] {
   return [...new Map(typed.map((node) => [node.url, node])).values()];
 }
 
-/** The bucket that an address names, as the command line takes it. */
+/** Returns the bucket named in the path of an address, interpreted as the command line does. */
 function defaultBucketOf(nodes: readonly TypedNode[]): string {
   const { bucket = 'default' } = nodes.find((node) => node.bucket !== undefined) ?? {};
   if (bucket === '0') return 'default';
@@ -139,8 +140,8 @@ function defaultBucketOf(nodes: readonly TypedNode[]): string {
 }
 
 /**
- * Prepares a client; connections are made when they are needed, so a wrong address shows with the first
- * call (UNREACHABLE, once its time is up). Throws WRONG_ARGUMENTS for options that make no sense.
+ * Creates a client. Connections are opened lazily, so a wrong address is reported by the first call (as UNREACHABLE, after its
+ * timeout). Throws WRONG_ARGUMENTS for invalid options.
  */
 export function connect(options: ConnectOptions): Client {
   OPTIONS.check(options);

@@ -1,6 +1,6 @@
 /**
- * The client as the command line uses it: buckets, and all else that nodes answer over HTTP. It learns the other nodes from the first one that
- * answers.
+ * The client used by the command line: buckets, plus the rest of the HTTP API. It discovers the other nodes from the first one
+ * that responds.
  */
 import { asList, asObject, type JsonObject } from '../base/json-values.js';
 import { checkBucketName } from './arguments.js';
@@ -23,12 +23,12 @@ function othersIn(map: JsonObject): string[] {
 }
 
 export interface ClusterLocation extends NodeSearch {
-  /** For each later call. */
+  /** The timeout of each call after a node has been found. */
   readonly timeoutMs: number;
 }
 
 export class ClusterClient {
-  /** Where the first answer came from, `host:port`, and the map that it was. */
+  /** The `host:port` of the first node that responded, and the cluster map that it returned. */
   readonly address: string;
   readonly map: JsonObject;
   readonly login: Login;
@@ -55,7 +55,7 @@ export class ClusterClient {
     return new KeyBucket(checkBucketName(name), this.#caller);
   }
 
-  /** A request about the cluster or its buckets. Resolves to the answer's JSON, an empty object when it has none. */
+  /** Sends a request about the cluster or its buckets. Resolves to the JSON of the response, or to an empty object if it has none. */
   request(method: HttpRequest['method'], path: string, body?: JsonObject): Promise<JsonObject> {
     return this.#caller.run(new JsonCall(method, path, body));
   }

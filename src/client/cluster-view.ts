@@ -5,23 +5,23 @@ import { isRedisAddress, type NodeAddress, parseNodeUrl } from './node-choice.js
 
 export interface NodeView {
   readonly id: string;
-  /** Where its Redis port may be, the likeliest first. */
+  /** Candidate addresses of the node's Redis port, most likely first. */
   readonly resp: readonly { readonly host: string; readonly port: number }[];
-  /** Undefined: it reports none that can be dialled. */
+  /** Undefined if the node reports no usable HTTP address. */
   readonly http: NodeAddress | undefined;
 }
 
 export interface ClusterView {
   readonly clusterId: string;
-  /** The time of the cluster when it was described; undefined: the node does not report it. */
+  /** The cluster's time when the response was made, or undefined if the node does not report it. */
   readonly timeMs: number | undefined;
-  /** Nodes that answer clients and stay in the cluster. */
+  /** Nodes that serve clients and are not leaving the cluster. */
   readonly nodes: readonly NodeView[];
-  /** For each slot the place in `nodes` of the node that leads it; -1: none that is known. */
+  /** For each slot, the index of its leader in `nodes`, or -1 if no leader is known. */
   readonly leaders: Int16Array;
   /** The slots of buckets whose keys live together, by the buckets' names. */
   readonly bucketSlots: ReadonlyMap<string, number>;
-  /** False: some slots have no leader now. */
+  /** Whether every slot currently has a leader. */
   readonly isLed: boolean;
 }
 
@@ -38,17 +38,18 @@ function nodeIn(json: Json, asked: NodeAddress): NodeView | undefined {
     return undefined;
   const reported = typeof resp === 'string' ? parseAddress(resp) : undefined;
   const addresses = reported === undefined || reported.port === 0 ? [] : [reported];
-  // The address that a node reports may lead nowhere from here (a tunnel, a container); the host that has just answered can be reached.
+  // The address that a node reports may be unreachable from here (a tunnel, a container), but the host that just responded is
+  // reachable.
   if (self === true && reported !== undefined) {
     const { host, port } = isRedisAddress(asked) ? asked : { host: asked.host, port: reported.port };
     if (host !== reported.host || port !== reported.port) addresses.push({ host, port });
   }
-  // All nodes speak as the one that has answered.
+  // Assume that all nodes use TLS if the responding node does.
   const url = `${/^(https|rediss):/.test(asked.url) ? 'https' : 'http'}://${String(http)}`;
   return { id, resp: addresses, http: URL.canParse(url) ? parseNodeUrl(url) : undefined };
 }
 
-/** Undefined when the JSON does not describe a cluster. `asked`: the node that has answered. */
+/** Returns undefined if the JSON does not describe a cluster. `asked` is the node that responded. */
 export function clusterViewIn(json: Json | undefined, asked: NodeAddress): ClusterView | undefined {
   if (typeof json?.id !== 'string') return undefined;
   const nodes = objects(json.nodes).flatMap((node) => nodeIn(node, asked) ?? []);

@@ -1,4 +1,4 @@
-/** Any commands of the Redis protocol as a call. Nodes do not recognize when one of them is repeated. */
+/** Calls that send arbitrary Redis commands. Nodes do not recognize retries of these. */
 import type { Attempt } from './attempts.js';
 import { Call, type Transports } from './call.js';
 import { type NodeAddress, NodeChoice } from './node-choice.js';
@@ -10,13 +10,13 @@ function bytesIn(words: Words): number {
 }
 
 export interface CommandPlace {
-  /** As SELECT takes it; undefined: the default one. */
+  /** The argument for SELECT, or undefined for the default bucket. */
   readonly bucket?: string | undefined;
-  /** The one node that can answer; undefined: any can. */
+  /** The only node that can serve the command, or undefined if any node can. */
   readonly node?: NodeAddress;
 }
 
-/** Resolves to the answer of one command. */
+/** A call that resolves to the reply of one command. */
 export class CommandCall extends Call<RespValue> {
   readonly isWrite: boolean;
   readonly #words: Words;
@@ -29,7 +29,7 @@ export class CommandCall extends Call<RespValue> {
     this.#place = place;
   }
 
-  /** Time is all that a write has: it cannot be sent to another node meanwhile. */
+  /** A write cannot be retried elsewhere, so it gets the full timeout. */
   override get isPatient(): boolean {
     return this.isWrite;
   }
@@ -48,7 +48,7 @@ export class CommandCall extends Call<RespValue> {
   }
 }
 
-/** Commands that bring keys to a state: done twice, they change nothing more. */
+/** A batch of idempotent commands that set keys to a given state. */
 export class StateCall extends Call<void> {
   readonly #bucket: string | undefined;
   readonly #commands: readonly Words[];

@@ -1,4 +1,4 @@
-/** Commands of the Redis protocol for the command line: what nodes answer there alone, and all of it where no HTTP server can be reached. */
+/** Sends Redis commands for the command line: those that only RESP offers, and everything else when no HTTP server is reachable. */
 import { QuoinError } from '../base/errors.js';
 import { Caller } from './caller.js';
 import { CommandCall, StateCall } from './command-call.js';
@@ -8,12 +8,12 @@ import type { Words } from './redis-transport.js';
 import type { RespValue } from './resp-reader.js';
 
 export interface CommandsOptions {
-  /** Where to begin, the likeliest first; the first one's user is used at all nodes. */
+  /** The seed addresses, most likely first. The first seed's credentials are used for all nodes. */
   readonly seeds: readonly [Seed, ...Seed[]];
-  /** Undefined: not known, and not checked. */
+  /** The expected cluster id. If it is undefined, the id is not checked. */
   readonly clusterId: string | undefined;
   readonly timeoutMs: number;
-  /** All nodes share the work. Default: the first one that answers does it. */
+  /** Whether to spread calls over all nodes. Default: the first node that responds gets all of them. */
   readonly goesRound?: boolean;
 }
 
@@ -36,7 +36,7 @@ export class Commands {
   readonly #caller: Caller;
   readonly #bucket: string | undefined;
 
-  /** `bucket`: as SELECT takes it; undefined: the default one. `caller`: one that is open. */
+  /** `bucket` is the argument for SELECT, or undefined for the default bucket. `caller` is an open caller to reuse. */
   constructor(options: CommandsOptions, bucket?: string, caller = callerOf(options)) {
     this.#options = options;
     this.#bucket = bucket;
@@ -48,10 +48,10 @@ export class Commands {
     return new Commands(this.#options, bucket, this.#caller);
   }
 
-  /** Learns the other nodes of the cluster, for when one fails. */
+  /** Discovers the other nodes of the cluster, for failover. */
   async findNodes(): Promise<void> {
     const slots = await this.read('CLUSTER', 'SLOTS').catch((error: unknown) => {
-      // Not every server of the Redis protocol knows of clusters; then there is this one.
+      // Not every Redis-protocol server supports clusters. In that case this server is the only node.
       if (error instanceof QuoinError && error.retriable) throw error;
       return [];
     });
@@ -75,12 +75,12 @@ export class Commands {
     return this.#caller.run(new CommandCall(words, false, { bucket: this.#bucket, node }));
   }
 
-  /** Sends a command that is done once or, when that is in doubt, ends with OUTCOME_UNKNOWN. */
+  /** Sends a command that is executed at most once. Rejects with OUTCOME_UNKNOWN if it is unclear whether it was. */
   write(...words: Words): Promise<RespValue> {
     return this.#caller.run(new CommandCall(words, true, { bucket: this.#bucket }));
   }
 
-  /** Brings keys to a state. Done twice, the commands change nothing more, so they are sent until they are answered. */
+  /** Sends idempotent commands that set keys to a given state, and retries until they are answered. */
   bring(commands: readonly Words[]): Promise<void> {
     return this.#caller.run(new StateCall(this.#bucket, commands));
   }

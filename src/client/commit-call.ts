@@ -1,4 +1,4 @@
-/** The end of a transaction, as one list of operations. Resolves when all are done, and rejects with CONDITION_FAILED when none is. */
+/** Commits a transaction as one list of operations. Resolves when all are applied, and rejects with CONDITION_FAILED when none is. */
 import type { JsonObject } from '../base/json-values.js';
 import { HttpCall } from './call.js';
 import type { HttpAnswer, HttpRequest } from './exchange.js';
@@ -8,7 +8,7 @@ import type { TransactionStep } from './transaction.js';
 
 function operationOf({ key, expected, write }: TransactionStep): JsonObject {
   const condition = expected === 'absent' ? { ifAbsent: true } : { ifVersion: expected };
-  // What is not there need not be deleted.
+  // Deleting a key that is expected to be absent needs only the check.
   if (write === undefined || (write === 'delete' && expected === 'absent'))
     return { op: 'check', key: jsonBytes(key), ...condition };
   if (write === 'delete') return { op: 'delete', key: jsonBytes(key), ...condition };

@@ -1,18 +1,18 @@
 /**
- * Values that are computed when they are missing (`Bucket.getOrSet`). One caller of a process computes a value, and the others wait for it.
+ * Computes missing values for `Bucket.getOrSet`. One caller in a process computes a value while the others wait for it.
  *
- * Between processes a marker says that a value is being computed: a key of its own beside the value's, that its owner renews and that expires soon
- * after its owner has died. It saves work and promises nothing: two processes may compute the same value when one of them was paused. What is right
- * rests on the last step alone, which writes the value only where there is still none.
+ * Across processes, a marker key next to the value's key signals that the value is being computed. Its owner renews it, and it
+ * expires soon after the owner dies. The marker only saves work: two processes may still compute the same value if one of them
+ * was paused. Correctness rests on the last step alone, which writes the value only if the key is still absent.
  *
- * Eventual buckets cannot compare, so each process computes there by itself.
+ * Eventual buckets have no compare-and-set, so there each process computes the value independently.
  */
 import { QuoinError } from '../base/errors.js';
 import { checkOptions } from './arguments.js';
 import { type Bucket, type Bytes, ownBytes, type WriteOptions } from './bucket.js';
 import { pause, unlessAborted } from './signals.js';
 
-/** What a marker's key has behind that of the value. So it is in reach of the same users. */
+/** The suffix that turns a value's key into its marker's key. A suffix keeps the marker accessible to the same users. */
 const MARKER = Buffer.from(':computing');
 const MARKER_TTL_MS = 5000;
 const RENEWAL_MS = 1000;
@@ -23,7 +23,7 @@ const NEVER = new AbortController().signal;
 type Compute = () => Bytes | Promise<Bytes>;
 
 export class Computations {
-  /** By bucket and key. */
+  /** The running computations, keyed by bucket and key. */
   readonly #running = new Map<string, Promise<Buffer>>();
 
   async getOrSet(bucket: Bucket, key: Bytes, compute: Compute, options: WriteOptions = {}): Promise<Buffer> {
@@ -35,7 +35,7 @@ export class Computations {
     const name = `${bucket.name} ${own.toString('latin1')}`;
     let running = this.#running.get(name);
     if (running === undefined) {
-      // Without the signal: others may be waiting for it.
+      // The signal is not passed on, because other callers may be waiting for the same computation.
       running = new Computation(bucket, own, compute, others).run();
       this.#running.set(name, running);
       const forget = (): unknown => this.#running.delete(name);
@@ -71,7 +71,7 @@ class Computation {
     }
   }
 
-  /** False: another process computes the value. Undefined: this bucket cannot tell. */
+  /** Tries to acquire the marker. Returns false if another process holds it, and undefined if the bucket has no compare-and-set. */
   async #mark(): Promise<boolean | undefined> {
     try {
       const options = { ttlMs: MARKER_TTL_MS };
@@ -95,7 +95,7 @@ class Computation {
       RENEWAL_MS,
     );
     try {
-      // Its last owner may have written the value just before the marker was free.
+      // The marker's previous owner may have written the value just before releasing it.
       let value = await this.#bucket.get(this.#key);
       if (value !== undefined) return value;
       const computed = ownBytes(await this.#compute());
@@ -106,7 +106,7 @@ class Computation {
       return value;
     } finally {
       clearInterval(renewal);
-      // A marker that stays expires soon.
+      // If the deletion fails, the marker soon expires.
       await this.#bucket.delete(this.#marker).catch(ignore);
     }
   }

@@ -1,6 +1,6 @@
 /**
- * What stands behind the addresses that a client was given: a node, or a `quoin proxy`, which carries no data and redirects each request to
- * a coordinator. The client stays with the one that it was sent to, and asks the proxy again when that one fails.
+ * Tracks whether each configured address is a node or a `quoin proxy`, which carries no data and redirects each request to a
+ * coordinator. The client sticks with the coordinator that it was redirected to, and asks the proxy again when that one fails.
  */
 import { QuoinError } from '../base/errors.js';
 import { type HttpAnswer, type HttpRequest, NoAnswer } from './exchange.js';
@@ -9,11 +9,17 @@ import { type NodeAddress, parseNodeUrl } from './node-choice.js';
 type Send = (node: NodeAddress, call: HttpRequest) => Promise<HttpAnswer>;
 
 const REDIRECT = 307;
-/** A proxy answers before it has read a longer body, and closes: whether the body arrived could not be told from that. */
+/**
+ * A proxy responds and closes the connection before it has read a longer body, so the client could not tell whether the body
+ * arrived.
+ */
 const LONG_BODY_BYTES = 16 * 1024;
 const WHO_IS_THERE: HttpRequest = { method: 'GET', path: '/v1/cluster', headers: {}, body: undefined };
 
-/** The node that an answer redirects to; undefined when it does not. Throws WRONG_ARGUMENTS. */
+/**
+ * Returns the node that a response redirects to, or undefined if it is no redirect. Throws WRONG_ARGUMENTS if the redirect
+ * changes between HTTP and HTTPS.
+ */
 export function redirectOf({ url }: NodeAddress, { status, headers }: HttpAnswer): NodeAddress | undefined {
   const { location = '' } = headers;
   if (status !== REDIRECT || !URL.canParse(location)) return undefined;

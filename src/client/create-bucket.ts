@@ -13,11 +13,17 @@ export interface BucketOptions {
   readonly replication?: 'raft' | 'mencius' | 'primary' | 'quorum';
   /** Default: `lmdb`. */
   readonly engine?: 'memory' | 'lmdb' | 'rocksdb';
-  /** `together`: all keys are in one group, and transactions may be about any of them. Default: `spread` over all groups, except for `default` with `raft`. */
+  /**
+   * With `together`, all keys are in one group, and a transaction may use any of them. Default: `spread` over all groups, except
+   * for `default` with `raft`.
+   */
   readonly keys?: 'spread' | 'together';
   /** Time to live for keys written without one, with its unit: `30m`. Default: none. */
   readonly ttl?: string;
-  /** Replicas of each key of a `quorum` bucket, and how many must answer a read and have a write. Default: 3, a majority. */
+  /**
+   * The replicas of each key of a `quorum` bucket (`n`), and how many must respond to a read (`r`) and acknowledge a write (`w`).
+   * Default: 3 replicas, and a majority for both.
+   */
   readonly n?: number;
   readonly r?: number;
   readonly w?: number;
@@ -34,7 +40,7 @@ export interface BucketOptions {
   readonly maxMemory?: number | string;
   /** Which keys are removed when `maxMemory` is reached. Default: `noeviction`, and writes are refused. */
   readonly eviction?: 'noeviction' | 'lru' | 'lfu';
-  /** Bytes, or a size such as `1gb`: latest changes that are kept on disk, so that a watcher can go on after a long time. */
+  /** How much change history is kept on disk, so that a watcher can resume after a long time: bytes, or a size such as `1gb`. */
   readonly history?: number | string;
 }
 
@@ -63,7 +69,7 @@ class EnsureBucketCall extends JsonCall {
     return true;
   }
 
-  /** A silent node is given up, because another one can take the same request. */
+  /** The request is idempotent, so a node that does not respond can be abandoned for another. */
   override get isPatient(): boolean {
     return false;
   }

@@ -1,9 +1,9 @@
 /**
- * From the addresses that a user types to the servers of a node, for HTTP and for the Redis protocol. A node reports its own,
- * and the cluster map has those of all others, so one address that answers is enough.
+ * Resolves the addresses that a user types to a node's HTTP and Redis-protocol servers. A node reports its own addresses, and the
+ * cluster map has those of all others, so one responding address is enough.
  *
- * The addresses are asked in their order. The next one is asked as soon as one fails, and also when one stays silent for a
- * moment (the idea of RFC 8305), so that a node that hangs does not hold the user up.
+ * The addresses are tried in order. The next one is tried as soon as one fails or stays silent for a moment (the idea of RFC
+ * 8305), so that a hung node does not hold up the user.
  */
 import { formatAddress, type HostAndPort, parseAddress } from '../base/address.js';
 import { asError, QuoinError } from '../base/errors.js';
@@ -18,32 +18,32 @@ import { httpScheme } from './tls.js';
 
 export interface Seed extends HostAndPort, Login {}
 
-/** An address that was typed. */
+/** An address that the user entered. */
 export interface TypedSeed extends Seed {
-  /** It is that of an HTTP server, not of the Redis protocol. */
+  /** Whether it is the address of an HTTP server rather than a Redis port. */
   readonly isHttp?: boolean;
 }
 
-/** What a node says of itself. */
+/** What a node reports about itself. */
 export interface NodeFacts {
   /** `host:port`; undefined when the node is starting and does not report it yet. */
   readonly http: string | undefined;
   /** Undefined when the node does not report it. */
   readonly clusterId: string | undefined;
-  /** False: it is starting, and may take long. */
+  /** False while the node is starting, which may take long. */
   readonly serves: boolean;
 }
 
 export interface SeedAnswer extends NodeFacts {
   readonly seed: Seed;
-  /** To the question that came along; undefined: the node has refused it, or not answered soon. */
+  /** The reply to the piggybacked command. Undefined if the node rejected it or did not reply in time. */
   readonly reply?: RespValue | undefined;
 }
 
 const SILENCE_MS = 250;
-/** How long a node may take for the question that comes along. */
+/** The timeout for the piggybacked command. */
 const REPLY_MS = 1000;
-/** As `quoin up` lays the ports out. */
+/** The distance from a node's Redis port to its HTTP port, as `quoin up` assigns them. */
 const HTTP_PORT_OFFSET = 1000;
 const UNKNOWN_SUBCOMMAND = /^ERR unknown subcommand/i;
 
@@ -51,7 +51,7 @@ function factIn(information: string, name: string): string | undefined {
   return new RegExp(`^${name}:(\\S+)\\s*$`, 'm').exec(information)?.[1];
 }
 
-/** Asks with a command that every user has. Nodes of version 0.1 say the same in INFO, which many users may not ask. */
+/** Uses a command that every user may run. Nodes of version 0.1 report the same facts only in INFO, which many users may not run. */
 export async function askFacts(client: RespClient): Promise<NodeFacts> {
   const answer = await client.command('CLIENT', 'NODE').catch((error: unknown) => {
     if (error instanceof RespError && UNKNOWN_SUBCOMMAND.test(error.message)) return null;
@@ -79,10 +79,13 @@ function replyTo(client: RespClient, question: readonly RespArgument[]): Promise
   });
 }
 
-/** A node that refuses to say anything. */
+/** The facts for a node that rejects the commands that ask for them. */
 const NO_FACTS: NodeFacts = { http: undefined, clusterId: undefined, serves: false };
 
-/** `open` has the connection until the answer is there. `question`: a command that reads, sent on the same connection. */
+/**
+ * The connection is kept in `open` until the response arrives, so that the caller can close it. `question` is a read command to
+ * piggyback on the same connection.
+ */
 export async function askSeed(
   seed: Seed,
   timeoutMs: number,
@@ -103,13 +106,13 @@ export async function askSeed(
         if (code === 'NOT_AUTHENTICATED') throw failure;
         if (code === 'UNREACHABLE')
           throw new QuoinError(code, `${host}:${port}: ${message}`, { cause: error, remedy });
-        // A node that is starting may refuse both, and still answers over HTTP.
+        // A starting node may reject both the login and the request for facts, and still respond over HTTP.
         if (error instanceof RespError || code === 'STARTING') return NO_FACTS;
         throw error;
       });
     return { ...facts, seed, reply: question && (await replyTo(client, question)) };
   } catch (error) {
-    // Nothing was written, so nothing is in doubt.
+    // No write was sent, so the outcome cannot be unknown.
     if (error instanceof QuoinError && error.code === 'OUTCOME_UNKNOWN')
       throw new QuoinError('UNREACHABLE', error.message, { cause: error });
     if (error instanceof QuoinError && error.code === 'PROTOCOL_ERROR')
@@ -124,7 +127,10 @@ export async function askSeed(
   }
 }
 
-/** Where the node's HTTP server may be: where it reports, and the same port on the host that was typed (a tunnel, a container). */
+/**
+ * Returns candidate addresses of the node's HTTP server: the reported one, the same port on the host that the user typed (a
+ * tunnel, a container), and the port derived from the Redis port.
+ */
 export function httpAddressesOf({ http, seed }: SeedAnswer): string[] {
   const reported = http === undefined ? undefined : parseAddress(http);
   const derived = formatAddress(seed.host, seed.port + HTTP_PORT_OFFSET);
@@ -133,7 +139,7 @@ export function httpAddressesOf({ http, seed }: SeedAnswer): string[] {
   return [...new Set([formatAddress(host, port), formatAddress(seed.host, port), derived])];
 }
 
-/** The same for a node, or a proxy, whose HTTP address was typed. */
+/** Like `askSeed`, for the HTTP address of a node or a proxy. */
 async function askHttpSeed(seed: TypedSeed, timeoutMs: number): Promise<SeedAnswer> {
   const { host, port, username, password, tls } = seed;
   const login = { username, password, tls };
@@ -150,7 +156,7 @@ async function askHttpSeed(seed: TypedSeed, timeoutMs: number): Promise<SeedAnsw
   };
 }
 
-/** All reasons as one error, or the reason that all nodes have in common. */
+/** Combines all failures into one error, or returns the failure that all nodes have in common. */
 function noAnswer(errors: readonly Error[]): Error {
   const messages = [...new Set(errors.map(({ message }) => message))];
   if (messages.length === 1) return errors[0]!;
@@ -160,8 +166,9 @@ function noAnswer(errors: readonly Error[]): Error {
 }
 
 /**
- * The first answer of a node that serves, else of one that is starting. Rejects with the reasons of all when none answers. `question`: a command
- * that reads, for a process that has no other: it needs no further connection then, and a small part of the client.
+ * Resolves to the first response of a serving node, or else of a starting one. Rejects with all failures if no node responds.
+ * `question` is a read command to piggyback: a process that has only this command then needs no further connection, and only a
+ * small part of the client.
  */
 export function askSeeds(
   seeds: readonly TypedSeed[],

@@ -1,4 +1,4 @@
-/** Some entries of a bucket in order: `Bucket.entries` asks for one page after the other. */
+/** One page of a bucket's entries, in key order. `Bucket.entries` requests one page after another. */
 import type { EntriesQuestion } from './arguments.js';
 import type { KeyedEntry } from './bucket.js';
 import { HttpCall, unexpectedAnswer } from './call.js';
@@ -8,7 +8,7 @@ import { jsonObjectOf } from './problem.js';
 
 export interface EntriesPage {
   readonly entries: readonly KeyedEntry[];
-  /** Where the next page begins; null: this is the last one. */
+  /** Where the next page begins, or null if this is the last page. */
   readonly cursor: string | null;
 }
 

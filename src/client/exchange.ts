@@ -1,6 +1,7 @@
 /**
- * One HTTP request to one node and its whole answer. `node:http` rather than `fetch`, where there is one: keys go into the path as they are
- * (a URL parser would resolve a key `..` away), and it shows whether a request can have reached the node.
+ * Sends one HTTP request to one node and reads the whole response. It uses `node:http` rather than `fetch` where available,
+ * because that sends keys in the path unchanged (a URL parser would normalize away a key `..`) and shows whether a request may
+ * have reached the node.
  */
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { QuoinError } from '../base/errors.js';
@@ -16,9 +17,9 @@ export interface HttpRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer | undefined;
-  /** It keeps no process alive. */
+  /** If true, the request does not keep the process alive. */
   readonly isInBackground?: boolean;
-  /** The node answers when something happens, so others do not wait for it. */
+  /** Whether this is a long poll, which other requests must not queue behind. */
   readonly waits?: boolean;
 }
 
@@ -28,10 +29,10 @@ export interface HttpAnswer {
   readonly body: Buffer;
 }
 
-/** A request without an answer. */
+/** The error for a request that got no response. */
 export class NoAnswer extends Error {
   override readonly name = 'NoAnswer';
-  /** False: the node certainly has not seen the request. */
+  /** If false, the node definitely has not seen the request. */
   readonly mayHaveArrived: boolean;
 
   constructor(message: string, mayHaveArrived: boolean, cause: unknown) {
@@ -40,7 +41,7 @@ export class NoAnswer extends Error {
   }
 }
 
-/** The error for a request without an answer that did nothing, or only read. */
+/** Returns the error for an unanswered request that had no effect or was a read. */
 export function unreachable(node: NodeAddress, error: NoAnswer): QuoinError {
   const { cause } = error;
   const remedy = cause instanceof QuoinError ? cause.remedy : cause instanceof Error && tlsRemedy(cause);
@@ -48,7 +49,7 @@ export function unreachable(node: NodeAddress, error: NoAnswer): QuoinError {
   return new QuoinError('UNREACHABLE', `${node.url}: ${error.message}`, options);
 }
 
-/** Connections that are used again; undefined where the runtime keeps them itself. */
+/** Returns a keep-alive agent, or undefined if the runtime pools connections itself. */
 export function createAgent(tls?: TlsOptions): Agent | undefined {
   const options = { keepAlive: true, scheduling: 'lifo' } as const;
   const http = builtinModule('node:http');
@@ -58,8 +59,8 @@ export function createAgent(tls?: TlsOptions): Agent | undefined {
 }
 
 /**
- * Rejects with `NoAnswer` alone. `silenceMs`: how long the connection may be without any progress, while it is being made
- * too. The signal ends the request at once.
+ * Rejects only with `NoAnswer`. `silenceMs` is how long the connection may go without progress, including while it is being
+ * established. The signal aborts the request immediately.
  */
 export function exchange(
   agent: Agent | undefined,
@@ -82,7 +83,7 @@ async function fetchAnswer(
   signal: AbortSignal,
 ): Promise<HttpAnswer> {
   const url = node.url + path;
-  // A URL parser takes a key `.` or `..` for a step to another folder, percent-encoded or not.
+  // A URL parser treats a key `.` or `..` as a relative path segment, even when it is percent-encoded.
   if (new URL(url).pathname !== path.split('?', 1)[0])
     throw new NoAnswer(`this runtime cannot send the path ${path}`, false, undefined);
   const ending = new AbortController();
@@ -140,10 +141,10 @@ function requestAnswer(
   });
 }
 
-/** A watch sends the largest value in base64. */
+/** Large enough for the largest value in base64, as a watch sends it. */
 const MAX_ANSWER_BYTES = 2 * LIMITS.maxRequestBytes;
 
-/** The whole body. Rejects when the answer is cut off, or larger than any that a node gives. */
+/** Reads the whole body. Rejects if the response is truncated, or larger than any that a node sends. */
 function receive(response: IncomingMessage): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];

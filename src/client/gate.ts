@@ -1,4 +1,4 @@
-/** Bounded concurrency: work begins in the order in which it comes, and no more than a number of pieces are in progress at one time. */
+/** A FIFO semaphore: tasks start in arrival order, and at most a fixed number run at the same time. */
 
 interface Waiting {
   readonly admit: () => void;
@@ -17,7 +17,7 @@ export class Gate {
     return this.#queue.size;
   }
 
-  /** Runs `work` when it is its turn. Rejects with the signal's reason when that is aborted before. */
+  /** Runs `work` once a slot is free. Rejects with the signal's reason if it is aborted before that. */
   async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     await this.#enter(signal);
     try {
@@ -49,7 +49,7 @@ export class Gate {
     });
   }
 
-  /** Hands the place on to the next piece of work, if one waits. */
+  /** Passes the slot to the next waiting task, if there is one. */
   #leave(): void {
     for (const next of this.#queue) {
       this.#queue.delete(next);

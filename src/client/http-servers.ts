@@ -1,6 +1,6 @@
 /**
- * The HTTP servers of nodes that a client knows by their Redis ports: a node is asked where its server is, once for all calls that wait for it,
- * and again when that server has not answered.
+ * Finds the HTTP servers of nodes that the client knows by their Redis ports. A node is asked for its HTTP address once for all
+ * waiting calls, and again after that server has failed to respond.
  */
 import { QuoinError } from '../base/errors.js';
 import { findNode } from './ask-node.js';
@@ -25,7 +25,7 @@ export class HttpServers {
     this.#searchMs = searchMs;
   }
 
-  /** Rejects with `NoAnswer` when the node cannot be reached, with the `QuoinError` that it has answered, or with the signal's reason. */
+  /** Rejects with `NoAnswer` if the node is unreachable, with the `QuoinError` that it returned, or with the signal's reason. */
   of(node: NodeAddress, signal: AbortSignal): Promise<NodeAddress> {
     let found = this.#found.get(node);
     if (found === undefined) {

@@ -1,6 +1,6 @@
 /**
- * HTTP as a way to nodes: one request to one node, with the login of the client. The address may be that of a node's Redis port, whose HTTP
- * server is found then, or that of a proxy, whose redirections are followed.
+ * The HTTP transport: sends one request to one node with the client's credentials. If the address is a node's Redis port, its
+ * HTTP server is looked up first. If it is a proxy, its redirects are followed.
  */
 import { Coordinators } from './coordinators.js';
 import { createAgent, exchange, type HttpAnswer, type HttpRequest, NoAnswer } from './exchange.js';
@@ -13,9 +13,9 @@ export interface HttpTransportOptions {
   /** HTTP addresses, or those of the Redis protocol. */
   readonly nodes: readonly NodeAddress[];
   readonly login: Login;
-  /** Requests in flight at one time; more wait for their turn. */
+  /** Maximum requests in flight; further requests are queued. */
   readonly maxInflight: number;
-  /** How long a node may take to tell where its HTTP server is. */
+  /** How long a node may take to report the address of its HTTP server. */
   readonly searchMs: number;
 }
 
@@ -26,7 +26,7 @@ export class HttpTransport {
   readonly #gate: Gate;
   readonly #servers: HttpServers;
   readonly #coordinators = new Coordinators();
-  /** Made with the first request: it loads the modules for HTTP. */
+  /** Created on the first request, because creating it loads the HTTP modules. */
   #agent: ReturnType<typeof createAgent> | undefined;
 
   constructor({ nodes, login, maxInflight, searchMs }: HttpTransportOptions) {
@@ -38,8 +38,8 @@ export class HttpTransport {
   }
 
   /**
-   * Rejects with `NoAnswer` when there is none, and with `QuoinError` when the address leads to no node. `silenceMs`: how long the node may be
-   * silent.
+   * Rejects with `NoAnswer` if there is no response, and with `QuoinError` if the address leads to no node. `silenceMs` is how
+   * long to wait for the node to send anything.
    */
   async send(
     node: NodeAddress,

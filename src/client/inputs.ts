@@ -1,16 +1,16 @@
-/** What the methods of a bucket and of its collections take. */
+/** Argument types shared by the methods of buckets and collections. */
 
 export type Bytes = string | Uint8Array;
 
 export interface CallOptions {
-  /** Ends the call: it rejects with the signal's reason. A write that has been sent may happen all the same. */
+  /** Aborts the call, which rejects with the signal's reason. A write that has already been sent may still be applied. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface ChangeOptions extends CallOptions {
   /**
-   * Of a lock in this bucket: the write is refused with LOCK_LOST once the lock has passed on, however late it comes. Only buckets whose keys live
-   * together can check that; others refuse it with NOT_SUPPORTED.
+   * The fencing token of a lock in this bucket. The write fails with LOCK_LOST once the lock has passed to another holder,
+   * however late it arrives. Only buckets with `keys: together` can check this; others reject it with NOT_SUPPORTED.
    */
   readonly token?: number;
 }

@@ -91,7 +91,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     checkOptions('json().entries', options);
     const { limit, ...range } = options;
     let left = checkLimit(limit);
-    // The limit is counted here, because entries that are left out must not count.
+    // The limit is applied here, because skipped internal entries must not count.
     const pageSize = range.pageSize ?? Math.min(left, DEFAULT_PAGE_SIZE);
     for await (const entry of this.bucket.entries({ ...range, pageSize, keysOnly: false })) {
       if (isInternal(entry.key, entry.value)) continue;

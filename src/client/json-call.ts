@@ -4,7 +4,7 @@ import { jsonOf } from './ask-node.js';
 import { HttpCall } from './call.js';
 import type { HttpAnswer, HttpRequest } from './exchange.js';
 
-/** Resolves to the answer's JSON, an empty object when it has none. */
+/** Resolves to the JSON of the response, or to an empty object if it has none. */
 export class JsonCall extends HttpCall<JsonObject> {
   readonly #request: HttpRequest;
 
@@ -22,7 +22,7 @@ export class JsonCall extends HttpCall<JsonObject> {
     return this.#request.method !== 'GET';
   }
 
-  /** Changes of the cluster may take long, and one that may have happened cannot be sent again. */
+  /** Cluster changes may take long and cannot be retried once they may have been applied, so they get the full timeout. */
   override get isPatient(): boolean {
     return this.isWrite;
   }

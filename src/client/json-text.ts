@@ -1,11 +1,11 @@
 /**
- * Values as JSON. With a schema, a value is checked before it is written and after it was read. What is stored is the value as it was handed over;
- * what is read is what the schema makes of that, so a schema may turn texts into dates.
+ * Encodes values as JSON. With a schema, a value is validated before it is written and after it is read. The stored value is the
+ * caller's input; a read returns the schema's output for it, so a schema may turn strings into dates.
  */
 import { asError, QuoinError } from '../base/errors.js';
 import { type StandardSchema, validated } from './standard-schema.js';
 
-/** `subject`: the value, as errors name it. Rejects with WRONG_ARGUMENTS. */
+/** `subject` describes the value in error messages. Rejects with WRONG_ARGUMENTS. */
 export async function jsonOf<Input>(
   value: Input,
   schema: StandardSchema<Input, unknown> | undefined,

@@ -1,4 +1,4 @@
-/** The bucket handle of `quoin/client`: each method hands calls to the caller. */
+/** The bucket handle of `quoin/client`. Each method builds calls and passes them to `Caller`. */
 import { QuoinError } from '../base/errors.js';
 import type { PlainReply } from '../base/plain-reply.js';
 import {
@@ -109,7 +109,7 @@ export class KeyBucket extends BucketMethods {
     checkOptions('touch', options);
     const choice = { argument: ttlOf({ ttlMs }), token: tokenOf(options) };
     const isChanged = await this.#operate(TOUCH, key, choice, options);
-    // A key that never expires is not changed by the wish that it never does.
+    // Removing the TTL reports no change for a key that has none, so check whether the key exists.
     return isChanged || (ttlMs === 0 && (await this.has(key, options)));
   }
 
@@ -173,7 +173,7 @@ export class KeyBucket extends BucketMethods {
     );
   }
 
-  /** For near caches: keys that have changed behind a position. */
+  /** Returns the keys that have changed after a position. Used by near caches. */
   async changedKeys(after: string | undefined, waitMs: number): Promise<ChangedKeys> {
     return await this.#caller.askInBackground(new ChangedKeysCall(this.name, after, waitMs), waitMs);
   }
@@ -242,12 +242,12 @@ export class KeyBucket extends BucketMethods {
     value: Bytes,
     options: ExpiryOptions | undefined,
   ): Promise<number | undefined> {
-    // An option that has no place here is refused by the node.
+    // The node rejects options that are not valid for a conditional write.
     const choice = { ttlMs: ttlOf(options), w: replicasOf('w', options), expected, token: tokenOf(options) };
     return await this.#unlessRefused(new WriteCall(this.#words, key, value, choice), options);
   }
 
-  /** Undefined: a condition does not hold. */
+  /** Runs the call, and returns undefined if it fails with CONDITION_FAILED. */
   async #unlessRefused<Result>(
     call: Call<Result>,
     options: ChangeOptions | undefined,

@@ -1,6 +1,6 @@
 /**
- * Calls on one key, each in the words of both protocols: as a request that is pipelined over the Redis protocol, and as one of HTTP. A call holds
- * copies of what the application has handed over, since it may be sent again.
+ * Calls on one key. Each can be encoded for both protocols: as a pipelined Redis-protocol request and as an HTTP request. A call
+ * holds copies of the application's arguments, since it may be retried.
  */
 
 import { QuoinError } from '../base/errors.js';
@@ -15,13 +15,13 @@ import { encodedWord, type RequestWriter } from './request-writer.js';
 import type { RespValue } from './resp-reader.js';
 import { STAMP_WORDS, type WriteStamp } from './write-sessions.js';
 
-/** What stands for a long value: its length. It is fetched over HTTP, on a connection of its own. */
+/** The result when the node returns only the length of a long value. The value is then fetched over HTTP, on a separate connection. */
 export const TOO_LONG: unique symbol = Symbol('too long');
 
-/** Commands with the name of their bucket, encoded once for each bucket. */
+/** Command names followed by the bucket name, RESP-encoded once per bucket. */
 export class BucketWords {
   readonly name: string;
-  /** The name alone. */
+  /** The encoded bucket name without a command. */
   readonly bucket: Buffer;
   readonly read: Buffer;
   readonly entry: Buffer;
@@ -72,14 +72,14 @@ export abstract class KeyCall<Result> extends HttpCall<Result> {
     return this.key.length;
   }
 
-  /** False: it goes over HTTP alone. */
+  /** Whether the call may use the pipelined RESP connection. Otherwise it goes only over HTTP. */
   get isPipelined(): boolean {
     return this.sizeBytes <= LIMITS.maxPipelinedValueBytes;
   }
 
   /** Writes the whole request of the Redis protocol. */
   abstract write(writer: RequestWriter, stamp: WriteStamp | undefined): void;
-  /** What the answer to that means. Throws PROTOCOL_ERROR. */
+  /** Decodes the RESP reply. Throws PROTOCOL_ERROR if it is malformed. */
   abstract resultOf(value: RespValue): Result | typeof TOO_LONG;
 
   protected httpRequest(
@@ -93,7 +93,7 @@ export abstract class KeyCall<Result> extends HttpCall<Result> {
   }
 }
 
-/** What a read may ask for; undefined: what is usual in the bucket. */
+/** The options of a read. Undefined fields use the bucket's defaults. */
 export interface ReadChoice {
   /** Replicas that must answer. */
   readonly r: number | undefined;
@@ -116,7 +116,7 @@ abstract class ReadingCall<Result> extends KeyCall<Result> {
     return false;
   }
 
-  /** What may be stale is not the leader's work: any node may do it. */
+  /** A stale read does not need the leader, so it goes to any node over HTTP. */
   override get isPipelined(): boolean {
     return this.#choice.maxStalenessMs === undefined;
   }
@@ -182,14 +182,14 @@ export class EntryCall extends ReadingCall<Entry | undefined> {
   }
 }
 
-/** What a write may ask for; undefined: what is usual in the bucket. */
+/** The options of a write. Undefined fields use the bucket's defaults. */
 export interface WriteChoice {
   readonly ttlMs: number | undefined;
-  /** Replicas that must have it. */
+  /** Replicas that must acknowledge the write. */
   readonly w: number | undefined;
   /** The version that the key must have, or whether it must exist. */
   readonly expected?: number | 'absent' | 'present';
-  /** Of a lock that must be held. */
+  /** Fencing token: the write fails unless this token still holds the lock. */
   readonly token?: number | undefined;
 }
 

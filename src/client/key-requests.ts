@@ -1,9 +1,9 @@
-/** Parts of requests on keys as `docs/http.md` has them, and of their answers. */
+/** Helpers that encode requests on keys and decode their responses, as specified in `docs/http.md`. */
 import { toExpiryDate } from '../base/expiry-date.js';
 import { unexpectedAnswer } from './call.js';
 import type { HttpAnswer } from './exchange.js';
 
-/** Letters and digits, `-` and `_`: what no proxy on the way touches. */
+/** Returns whether the byte is a letter, a digit, `-` or `_`, which no proxy rewrites. */
 function isPlain(byte: number): boolean {
   const lower = byte | 0x20;
   return (byte >= 0x30 && byte <= 0x39) || (lower >= 0x61 && lower <= 0x7a) || byte === 0x2d || byte === 0x5f;
@@ -18,7 +18,7 @@ export function percentEncode(bytes: Buffer): string {
   return text;
 }
 
-/** Names and values that need no escaping; undefined ones are left out. */
+/** Builds a query string, omitting undefined values. Names and values must need no escaping. */
 export function queryOf(parameters: Readonly<Record<string, string | number | undefined>>): string {
   const given = Object.entries(parameters).filter(([, value]) => value !== undefined);
   return given.length === 0 ? '' : `?${given.map(([name, value]) => `${name}=${value}`).join('&')}`;
@@ -34,13 +34,13 @@ export function expiryOf({ headers }: HttpAnswer): Date | undefined {
   return toExpiryDate(Number(headers['quoin-expires-at'] ?? 0));
 }
 
-/** Bytes in JSON: as text where that gives the same bytes again. */
+/** Encodes bytes for JSON: as text if they round-trip as UTF-8, otherwise as base64. */
 export function jsonBytes(bytes: Buffer): string | { readonly base64: string } {
   const text = bytes.toString('utf8');
   return Buffer.from(text, 'utf8').equals(bytes) ? text : { base64: bytes.toString('base64') };
 }
 
-/** A key or value in JSON: text, or bytes that are not text. */
+/** Decodes a key or value from JSON, where it is text or base64. */
 export function keyIn(value: unknown): Buffer {
   if (typeof value === 'string') return Buffer.from(value, 'utf8');
   if (typeof value === 'object' && value !== null && 'base64' in value && typeof value.base64 === 'string')

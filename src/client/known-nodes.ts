@@ -1,6 +1,6 @@
 /**
- * The nodes that a client knows: those that it was given, among which it chooses, and those that the cluster was last seen to have, for when none
- * of the others answers.
+ * The nodes that a client knows: the configured ones, among which it chooses, and the last seen members of the cluster, as a
+ * fallback when no configured node responds.
  */
 import { type ClusterView, clusterViewIn } from './cluster-view.js';
 import { type HttpRequest, NoAnswer } from './exchange.js';
@@ -27,14 +27,17 @@ export class KnownNodes {
   #others: readonly NodeAddress[] = [];
   #clusterId: string | undefined;
 
-  /** `versions` learns the time of the cluster. */
+  /** `versions` is updated with the cluster's time from each response. */
   constructor(http: HttpTransport, versions: VersionClock, attemptTimeoutMs: number) {
     this.#http = http;
     this.#versions = versions;
     this.#silenceMs = Math.min(attemptTimeoutMs, LOOK_MS);
   }
 
-  /** The cluster as one of the nodes sees it, each asked once; undefined: none answers. Keeps no process alive. */
+  /**
+   * Fetches the cluster view from the first node that responds, trying each once. Returns undefined if none responds. Does not
+   * keep the process alive.
+   */
   async look(): Promise<ClusterView | undefined> {
     const { nodes } = this.#http;
     const others = this.#others.filter(({ url }) => nodes.all.every((node) => node.url !== url));
@@ -46,7 +49,7 @@ export class KnownNodes {
         continue;
       this.#clusterId = view.clusterId;
       this.#others = view.nodes.flatMap(({ http }) => http ?? []);
-      // None of those that are known has answered.
+      // No configured node responded, so use this discovered node for calls too.
       if (others.includes(node)) nodes.add(node);
       return view;
     }

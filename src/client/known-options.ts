@@ -1,10 +1,10 @@
 /**
- * Warns of options that do not exist: JavaScript has no compiler that would notice a wrong name, and `{ ttl: 5000 }` for `{ ttlMs: 5000 }` would
- * write a key that never expires. No error, because programs that work must go on working.
+ * Warns about unknown options. JavaScript has no compiler to catch a misspelled name, and `{ ttl: 5000 }` instead of `{ ttlMs:
+ * 5000 }` would write a key that never expires. This is not an error, because working programs must keep working.
  */
 import { nearest } from '../base/suggestion.js';
 
-/** A program is warned once of each wrong name, up to this number of names. */
+/** Each warning is emitted once per process, up to this many distinct warnings. */
 const MOST_WARNINGS = 100;
 const warned = new Set<string>();
 
@@ -21,7 +21,7 @@ export class KnownOptions<Options extends object> {
   readonly #owner: string;
   readonly #names: ReadonlySet<string>;
 
-  /** `owner`: what takes the options, as the warning names it. */
+  /** `owner` names the function or object that takes the options, for use in warnings. */
   constructor(owner: string, names: Readonly<Record<keyof Options, true>>) {
     this.#owner = owner;
     this.#names = new Set(Object.keys(names));
@@ -36,7 +36,7 @@ export class KnownOptions<Options extends object> {
     for (const name of Object.keys(options)) {
       if (this.#names.has(name)) continue;
       const known = [...this.#names];
-      // Durations end in their unit.
+      // The names of durations end in their unit, which is easy to forget.
       const near = this.#names.has(`${name}Ms`) ? `${name}Ms` : nearest(name, known);
       const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
       warn(`${this.#owner}: the option ${name} is unknown and has no effect; ${hint}`);

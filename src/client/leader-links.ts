@@ -1,8 +1,9 @@
 /**
- * Links to all nodes of the cluster, and which of them leads each slot, so that a call goes straight to the node that answers it.
+ * Keeps links to all nodes and tracks the leader of each slot, so that a call goes straight to the node that serves it.
  *
- * The cluster is looked at when the first call comes, when a link breaks, and now and then while there are calls: nodes come and go, and
- * slots move. An outdated view costs a detour, never a wrong answer, since every node forwards calls that it does not lead.
+ * The cluster view is refreshed on the first call, when a link breaks, and periodically while there are calls, because nodes come
+ * and go and slots migrate. A stale view costs an extra hop but never a wrong result, since every node forwards calls for slots
+ * that it does not lead.
  */
 import type { ClusterView, NodeView } from './cluster-view.js';
 import type { KnownNodes } from './known-nodes.js';
@@ -10,9 +11,9 @@ import type { Login } from './login.js';
 import { NodeLink } from './node-link.js';
 import type { RespClient } from './resp-client.js';
 
-/** While all slots have leaders. */
+/** The refresh interval while all slots have leaders. */
 const LOOK_INTERVAL_MS = 10_000;
-/** After a connection was lost; longer each time until all slots have leaders again. */
+/** The refresh interval after a connection was lost. It doubles until all slots have leaders again. */
 const FIRST_INTERVAL_MS = 100;
 
 export interface LeaderLinksOptions {
@@ -25,13 +26,13 @@ export interface LeaderLinksOptions {
 /** A call on one key. */
 export interface PlacedCall {
   readonly bucket: string;
-  /** Of the key, unless the keys of the bucket live together. */
+  /** The key's slot. It is ignored if the bucket keeps its keys together. */
   readonly slot: number;
   readonly isWrite: boolean;
 }
 
 interface LinkedNode {
-  /** What the link was made from. */
+  /** The cluster id, node id and addresses for which the link was created. */
   readonly key: string;
   readonly link: NodeLink;
 }
@@ -51,7 +52,7 @@ export class LeaderLinks {
     this.#options = options;
   }
 
-  /** The connection for a call: to the leader of its key, else to any node. Undefined: there is none now. */
+  /** Returns the connection for a call: to the leader of its key, or else to any node. Returns undefined if none is available. */
   choose({ bucket, slot, isWrite }: PlacedCall, nowMs: number): RespClient | undefined {
     if (nowMs >= this.#nextLookMs && !this.#isLooking) void this.#look();
     const leader = this.#nodes[this.#leaders?.[this.#bucketSlots.get(bucket) ?? slot] ?? -1];
@@ -67,7 +68,7 @@ export class LeaderLinks {
     return undefined;
   }
 
-  /** A connection was lost: its node may lead nothing any more. */
+  /** Schedules an early refresh after a lost connection, since its node may no longer be a leader. */
   noteTrouble(): void {
     this.#intervalMs = FIRST_INTERVAL_MS;
     this.#nextLookMs = Math.min(this.#nextLookMs, performance.now() + FIRST_INTERVAL_MS);
@@ -106,7 +107,7 @@ export class LeaderLinks {
   #linkTo({ resp }: NodeView, clusterId: string): NodeLink {
     const { login, silenceMs } = this.#options;
     const link = new NodeLink({ addresses: resp, clusterId, login, silenceMs });
-    // Connected before the first call that needs it.
+    // Start connecting now, before the first call needs the link.
     link.connection(false, performance.now());
     return link;
   }

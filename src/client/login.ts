@@ -1,4 +1,4 @@
-/** The user that a client is at every node. HTTP tells it with each request, the Redis protocol once for each connection. */
+/** The credentials that a client uses on every node. HTTP sends them with each request, the Redis protocol once per connection. */
 import { QuoinError } from '../base/errors.js';
 import type { RespClient } from './resp-client.js';
 import { failureOf } from './resp-failure.js';
@@ -6,11 +6,11 @@ import { RespError } from './resp-reader.js';
 import type { TlsOptions } from './tls.js';
 
 export interface Login {
-  /** Empty: the default user. */
+  /** Empty for the default user. */
   readonly username: string;
-  /** Empty: none is needed. */
+  /** Empty if no password is needed. */
   readonly password: string;
-  /** How the client recognizes the nodes. Absent: connections are not encrypted. */
+  /** The TLS options with which the client verifies the nodes. Absent if connections are not encrypted. */
   readonly tls?: TlsOptions | undefined;
 }
 
@@ -18,7 +18,7 @@ export const NOBODY: Login = { username: '', password: '' };
 
 const REMEDY = 'Check the user name and the password.';
 
-/** A typed `%` that begins no code means that character. */
+/** Percent-decodes the text. Text with a `%` that starts no valid escape is taken literally. */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text);

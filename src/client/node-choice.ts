@@ -1,12 +1,13 @@
 /**
- * Which node to ask next. Any node answers for any key, so the client goes round, or stays with one that answers; a node that did not answer, or
- * said that it cannot, is put aside for a while and asked again before that only when no other is left.
+ * Chooses the node to try next. Any node serves any key, so the client either goes round-robin or sticks with one that responds.
+ * A node that did not respond, or reported that it cannot serve, is avoided for a while and used during that time only if no
+ * other is left.
  */
 import { formatAddress, type HostAndPort } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from './typed-url.js';
 
-/** How long a node that failed is left alone. */
+/** How long a failed node is avoided. */
 const ASIDE_MS = 1000;
 
 export interface NodeAddress {
@@ -20,12 +21,12 @@ export function isRedisAddress({ url }: NodeAddress): boolean {
   return url.startsWith('redis');
 }
 
-/** Where a node speaks the Redis protocol. */
+/** Returns the `NodeAddress` of a node's Redis port. */
 export function redisAddressOf({ host, port }: HostAndPort): NodeAddress {
   return { url: `redis://${formatAddress(host, port)}`, host, port };
 }
 
-/** Reads `http://host:port` or `https://host:port`, whatever user stands in it. Throws WRONG_ARGUMENTS. */
+/** Parses `http://host:port` or `https://host:port`, ignoring any credentials. Throws WRONG_ARGUMENTS. */
 export function parseNodeUrl(text: string): NodeAddress {
   const url = typeof text === 'string' && URL.canParse(text) ? new URL(text) : undefined;
   const bare = url !== undefined && (url.pathname === '/' || url.pathname === '') && url.search === '';
@@ -38,7 +39,7 @@ export function parseNodeUrl(text: string): NodeAddress {
   }
   return {
     url: url.origin,
-    // An IPv6 address stands in brackets in a URL, and without them everywhere else.
+    // An IPv6 address has brackets in a URL, but nowhere else.
     host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
     port: url.port === '' ? (url.protocol === 'https:' ? 443 : 80) : Number(url.port),
   };
@@ -50,7 +51,7 @@ export class NodeChoice {
   readonly #goesRound: boolean;
   #turn = 0;
 
-  /** `goesRound`: false to stay with a node until it fails, in the order of `nodes`. */
+  /** If `goesRound` is false, nodes are used in the order of `nodes`, each until it fails, instead of round-robin. */
   constructor(nodes: readonly NodeAddress[], goesRound = true) {
     this.#goesRound = goesRound;
     this.#nodes = [...nodes];

@@ -1,9 +1,9 @@
 /**
- * The connections to one node over the Redis protocol: one for reads and one for writes, since answers come in the order of requests and a
- * read would wait for the disks behind a write.
+ * The Redis-protocol connections to one node: one for reads and one for writes, because replies come in request order and a read
+ * would otherwise wait for the disk sync of an earlier write.
  *
- * Invariant: a connection is used only after the node has shown that it belongs to the cluster (an address that a node reports may lead to
- * another one from here) and knows the commands.
+ * Invariant: a connection is used only after the node has shown that it supports the commands and belongs to the cluster (from
+ * here, an address that a node reports may lead to another cluster).
  */
 import type { HostAndPort } from '../base/address.js';
 import { type Login, logIn } from './login.js';
@@ -12,11 +12,11 @@ import { RespError } from './resp-reader.js';
 
 const FIRST_PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 5000;
-/** For a node that answers and is of no use, which hardly changes soon. */
+/** The reconnect delay for a node that responds but is unusable, which is unlikely to change soon. */
 const UNFIT_PAUSE_MS = 30_000;
 
 export interface NodeLinkOptions {
-  /** Where the node may be, the likeliest first. */
+  /** Candidate addresses of the node, most likely first. */
   readonly addresses: readonly HostAndPort[];
   readonly clusterId: string;
   readonly login: Login;
@@ -26,7 +26,7 @@ export interface NodeLinkOptions {
 
 class Unfit extends Error {}
 
-/** Throws when the connection is of no use for calls on keys: also with `RespError`, when the node is of version 0.1. */
+/** Logs in and checks the node. Throws if the connection is unusable for calls on keys; a node of version 0.1 causes a `RespError`. */
 export async function greet(client: RespClient, clusterId: string, login: Login): Promise<void> {
   await logIn(client, login);
   const [, node] = await Promise.all([
@@ -51,7 +51,7 @@ export class NodeLink {
     this.#options = options;
   }
 
-  /** A usable connection; undefined while there is none: one is being made then, or will be after a pause. */
+  /** Returns a usable connection, or undefined if there is none. In that case it reconnects, unless it is backing off. */
   connection(isWrite: boolean, nowMs: number): RespClient | undefined {
     const client = isWrite ? this.#writes : this.#reads;
     if (client?.usable === true) return client;
@@ -65,7 +65,7 @@ export class NodeLink {
     this.#writes?.close();
   }
 
-  /** Closes once all that was asked is answered. */
+  /** Closes the connections once all pending requests are answered. */
   end(): void {
     this.#isClosed = true;
     this.#reads?.end();

@@ -24,7 +24,7 @@ function refusal(text: string, problem: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', `'${withoutLogin(text)}' ${problem}`);
 }
 
-/** A comma separates addresses, except in the password of an HTTP address that stands alone. */
+/** A comma separates addresses, except in the password of an HTTP address that is the only address. */
 function partsOf(text: string): readonly string[] {
   if (/^https?:\/\/[^/?#\\]*@[^,]*$/i.test(text)) return [text];
   return text
@@ -33,7 +33,7 @@ function partsOf(text: string): readonly string[] {
     .filter((part) => part !== '');
 }
 
-/** Throws where a password has a character that ends it: of those before the next address a comma is one, too. */
+/** Throws if a password contains an unescaped character that cuts the URL short. In a list of addresses that includes the comma. */
 function checkLogins(urls: readonly string[]): void {
   const isCut = urls.some((url, index) => {
     const isBeforeRest = /^[^/]*@/.test(urls[index + 1] ?? '') && !URL.canParse(withScheme(url, false));
@@ -57,7 +57,7 @@ function nodeOf(text: string, isSecure: boolean): TypedNode {
     throw refusal(text, 'must end with the port: an HTTP address has no path here');
   const isEncrypted = protocol === 'rediss:' || protocol === 'https:';
   const path = decodeURIComponent(pathname.replace(/^\//, ''));
-  // An IPv6 address stands in brackets in a URL, and without them everywhere else.
+  // An IPv6 address has brackets in a URL, but nowhere else.
   const host = hostname === '' ? '127.0.0.1' : hostname.replace(/^\[(.*)\]$/, '$1');
   const defaultPort = isHttp ? (isEncrypted ? 443 : 80) : DEFAULT_REDIS_PORT;
   const port = url.port === '' ? defaultPort : Number(url.port);
@@ -72,7 +72,7 @@ function nodeOf(text: string, isSecure: boolean): TypedNode {
   };
 }
 
-/** `isSecure`: what has no scheme speaks TLS. Throws WRONG_ARGUMENTS. */
+/** `isSecure` makes addresses without a scheme use TLS. Throws WRONG_ARGUMENTS. */
 export function readNodeUrls(text: string, isSecure: boolean): readonly TypedNode[] {
   const parts = partsOf(text);
   checkLogins(parts);

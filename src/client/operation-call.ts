@@ -1,6 +1,6 @@
 /**
- * Redis's commands on one key, with the stamp of a write: `QUOIN.INCREMENT` and the like over the Redis protocol, and a list of one operation
- * over HTTP.
+ * Redis commands on one key, with an idempotency key for writes. They are sent as `QUOIN.INCREMENT` and the like over the Redis
+ * protocol, and as a list of one operation over HTTP.
  */
 import type { JsonObject } from '../base/json-values.js';
 import type { Bytes } from './bucket.js';
@@ -13,7 +13,7 @@ import { encodedWord, type RequestWriter } from './request-writer.js';
 import type { RespValue } from './resp-reader.js';
 import { STAMP_WORDS, type WriteStamp } from './write-sessions.js';
 
-/** The request for a list of operations, which are done as one in linearizable buckets. */
+/** Builds the request for a list of operations, which linearizable buckets apply atomically. */
 export function operationsRequest(
   bucket: string,
   operations: readonly JsonObject[],
@@ -35,13 +35,13 @@ export function resultsIn({ body }: HttpAnswer): readonly JsonObject[] {
   return results as readonly JsonObject[];
 }
 
-/** One of these commands, in the words of both protocols. */
+/** Describes how one such command is encoded and decoded in both protocols. */
 export interface KeyOperation<Result> {
-  /** In traces. */
+  /** The operation's name in traces. */
   readonly name: string;
   readonly command: Buffer;
   readonly isWrite: boolean;
-  /** The operation without its key. `argument`: the word behind the key. */
+  /** Returns the JSON fields of the operation, except for its key. `argument` is the command argument after the key. */
   fieldsOf(argument: number | undefined): JsonObject;
   resultOf(value: RespValue): Result;
   resultIn(result: JsonObject): Result;
@@ -84,13 +84,13 @@ export const TOUCH: KeyOperation<boolean> = {
 };
 
 export interface OperationChoice {
-  /** The word behind the key. */
+  /** The command argument after the key. */
   readonly argument?: number | undefined;
   /** Time to live of a counter that an increment creates. */
   readonly ttlMs?: number | undefined;
   /** Replicas that must answer a read. */
   readonly r?: number | undefined;
-  /** Of a lock that must be held. */
+  /** Fencing token: the write fails unless this token still holds the lock. */
   readonly token?: number | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** Some keys of a bucket: a scan asks for one page after the other. */
+/** One page of a bucket's keys. A scan requests one page after another. */
 import { HttpCall, unexpectedAnswer } from './call.js';
 import type { HttpAnswer, HttpRequest } from './exchange.js';
 import { keyIn, percentEncode } from './key-requests.js';
@@ -6,7 +6,7 @@ import { jsonObjectOf } from './problem.js';
 
 export interface Page {
   readonly keys: readonly Buffer[];
-  /** Where the next page begins; null: this is the last one. */
+  /** Where the next page begins, or null if this is the last page. */
   readonly cursor: string | null;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Node.js's own modules where there are any. The client also loads in browsers and edge runtimes, which have none: so it imports none,
- * and asks for them here.
+ * Access to Node.js's built-in modules, where they exist. The client also loads in browsers and edge runtimes, which lack them,
+ * so it looks them up here instead of importing them.
  */
 
 interface Modules {

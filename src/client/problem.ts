@@ -1,4 +1,4 @@
-/** A node's refusals (`application/problem+json`, RFC 9457) as errors with the code that they carry. */
+/** Converts a node's error responses (`application/problem+json`, RFC 9457) to errors with the code that they carry. */
 import { ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
 import type { HttpAnswer } from './exchange.js';
 
@@ -22,7 +22,8 @@ export function jsonObjectOf(body: Buffer): Readonly<Record<string, unknown>> | 
 }
 
 /**
- * The error in an answer that is not a success. PROTOCOL_ERROR when it is not a problem document, and so hardly from a node. A code of a newer version is INTERNAL, which promises nothing.
+ * Returns the error in an unsuccessful response. It is PROTOCOL_ERROR if the body is not a problem document, and so is unlikely
+ * to come from a node. An unknown code of a newer version becomes INTERNAL, which guarantees nothing.
  */
 export function errorIn(answer: HttpAnswer, url: string): QuoinError {
   const isProblem = answer.headers['content-type']?.startsWith('application/problem+json') === true;

@@ -1,8 +1,8 @@
 /**
- * The Redis protocol as a way to nodes, for any of its commands: one connection for each node and bucket, on which commands are pipelined.
+ * The RESP transport for arbitrary Redis commands: one pipelined connection per node and bucket.
  *
- * Invariant: a command is sent only to nodes of the cluster that is meant. A node may report an address, such as 127.0.0.1, at which this machine
- * finds another cluster.
+ * Invariant: a command is sent only to nodes of the intended cluster. A node may report an address, such as 127.0.0.1, at which
+ * this machine finds another cluster.
  */
 import { type HostAndPort, splitAddress } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
@@ -23,32 +23,35 @@ const MAX_REDIRECTIONS = 5;
 export type Words = readonly RespArgument[];
 
 export interface RedisTransportOptions {
-  /** Where nodes speak it, the likeliest first. */
+  /** The RESP addresses of nodes, most likely first. */
   readonly places: readonly HostAndPort[];
-  /** Undefined: not known, and not checked. */
+  /** The expected cluster id. If it is undefined, the id is not checked. */
   readonly clusterId: string | undefined;
-  /** All nodes share the work; else the first one that answers does it, since what others report may lead nowhere from here. */
+  /**
+   * Whether to spread calls over all nodes. Otherwise the first node that responds gets all of them, since the addresses that
+   * others report may be unreachable from here.
+   */
   readonly goesRound: boolean;
   readonly login: Login;
-  /** For a call with all its attempts. */
+  /** The timeout of a call, including all its attempts. */
   readonly timeoutMs: number;
-  /** For a connection. */
+  /** The timeout for opening a connection. */
   readonly attemptTimeoutMs: number;
 }
 
-/** A node that is starting, or of an earlier version, may refuse what a connection begins with. */
+/** Ignores error replies to handshake commands, which a starting node or an older version may reject. */
 function tolerated(error: unknown): null {
   if (error instanceof RespError) return null;
   throw error;
 }
 
-/** A node that could be reached has not let the client in, or not to the bucket. `error`: of a connection that was not made. */
+/** Returns whether a failure to open a connection means that the node was reached, but rejected the client or its bucket. */
 function isRefusal(error: unknown): boolean {
   if (error instanceof RespError) return true;
   return error instanceof QuoinError && error.code !== 'UNREACHABLE' && error.code !== 'OUTCOME_UNKNOWN';
 }
 
-/** The node that an answer names instead of the one that was asked. */
+/** Returns the node that a MOVED reply redirects to. */
 function redirectionIn({ message }: RespError): NodeAddress | undefined {
   const [, moved] = /^MOVED \d+ (\S+)/.exec(message) ?? [];
   return moved === undefined ? undefined : redisAddressOf(splitAddress(moved));
@@ -94,8 +97,8 @@ export class RedisTransport {
   }
 
   /**
-   * Sends a command to a node, or to the one that it names instead. `bucket`: as SELECT takes it; undefined: the default one. Rejects with the
-   * refusal as `QuoinError`, and with `NoAnswer` when there is none.
+   * Sends a command to a node and follows redirects. `bucket` is the argument for SELECT, or undefined for the default bucket.
+   * Rejects with `QuoinError` for an error reply, and with `NoAnswer` if there is no reply.
    */
   async send(command: Words, bucket: string | undefined, attempt: Attempt): Promise<RespValue> {
     let { node } = attempt;
@@ -108,7 +111,7 @@ export class RedisTransport {
     }
   }
 
-  /** The same for many commands, which are sent at once. Resolves when all have succeeded. */
+  /** Like `send`, for many pipelined commands. Resolves when all have succeeded. */
   async sendAll(commands: readonly Words[], bucket: string | undefined, attempt: Attempt): Promise<void> {
     const answers = await this.#sendTo(attempt.node, commands, bucket, attempt);
     for (const [index, answer] of answers.entries()) {
@@ -122,7 +125,7 @@ export class RedisTransport {
     for (const [place, connection] of this.#connections) this.#disconnect(place, connection);
   }
 
-  /** The answers, of which some may be errors. Rejects when there is a node that does not answer, or does not let the client in. */
+  /** Returns the replies, some of which may be errors. Rejects if the node does not respond or rejects the client. */
   async #sendTo(
     node: NodeAddress,
     commands: readonly Words[],
@@ -160,13 +163,13 @@ export class RedisTransport {
     return connection;
   }
 
-  /** Other calls may have made a new connection to the node since: that one stays. */
+  /** Closes a connection, but keeps any newer one that other calls have opened to the node since. */
   #disconnect(place: string, connection: Promise<RespClient>): void {
     if (this.#connections.get(place) === connection) this.#connections.delete(place);
     closeLater(connection);
   }
 
-  /** A connection of the right user, to the right bucket of the right cluster. */
+  /** Opens a connection, logs in, verifies the cluster and selects the bucket. */
   async #open({ host, port, url }: NodeAddress, bucket: string | undefined): Promise<RespClient> {
     const { clusterId, login, timeoutMs } = this.#options;
     const client = await RespClient.connect({ host, port, tls: login.tls, timeoutMs });

@@ -1,15 +1,15 @@
 /**
- * Requests of the Redis protocol, written one behind the other into one buffer that goes to the socket as it is. When the system took the
- * bytes at once, which is the usual case, the buffer is used again.
+ * Encodes consecutive Redis-protocol requests into one buffer, which is passed to the socket without copying. If the system
+ * accepts the bytes immediately, as it usually does, the buffer is reused.
  */
 import type { Socket } from 'node:net';
 
 const FIRST_BYTES = 16 * 1024;
-/** A buffer that one large request has made grow is not kept. */
+/** A buffer that has grown beyond this size for a large request is not reused. */
 const KEPT_BYTES = 256 * 1024;
-/** Up to this size a plain loop beats the call that copies. */
+/** Up to this size a plain loop is faster than a native copy. */
 const LOOP_BYTES = 24;
-/** The type, a length of any size and the line end. */
+/** The maximum size of a header line: the type byte, a length and CRLF. */
 const LINE_BYTES = 24;
 
 const CR = 0x0d;
@@ -18,7 +18,7 @@ const ZERO = 0x30;
 const DOLLAR = 0x24;
 const ASTERISK = 0x2a;
 
-/** One word as it stands in a request, for words that are sent often. */
+/** Encodes one argument as a bulk string, for arguments that are sent often. */
 export function encodedWord(word: string): Buffer {
   return Buffer.from(`$${Buffer.byteLength(word)}\r\n${word}\r\n`);
 }
@@ -31,7 +31,7 @@ export class RequestWriter {
     return this.#length;
   }
 
-  /** Begins a request with this number of words. */
+  /** Begins a request with this number of arguments, counting the command name. */
   begin(words: number): void {
     this.#reserve(LINE_BYTES);
     this.#line(ASTERISK, words);
@@ -48,7 +48,7 @@ export class RequestWriter {
     this.#lineEnd();
   }
 
-  /** A whole number from 0 on, as a word. */
+  /** Writes a non-negative integer as a bulk string. */
   number(value: number): void {
     this.#reserve(2 * LINE_BYTES);
     this.#line(DOLLAR, digitsOf(value));
@@ -56,7 +56,7 @@ export class RequestWriter {
     this.#lineEnd();
   }
 
-  /** Words that are encoded already. */
+  /** Appends arguments that are already encoded. */
   encoded(words: Buffer): void {
     this.#reserve(words.length);
     this.#copy(words);

@@ -37,7 +37,7 @@ export class RespBucket {
     return replyOfResp(await this.#commands.read(name, ...args));
   }
 
-  /** False when the condition does not hold. `ttlMs`: undefined for the bucket's own. */
+  /** Returns false if the condition does not hold. An undefined `ttlMs` uses the bucket's default. */
   async put(
     key: Buffer,
     value: Buffer,

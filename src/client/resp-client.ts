@@ -1,9 +1,9 @@
 /**
- * One connection of the Redis protocol: requests leave in order, those of one turn of the event loop in one write, and answers come in
- * the same order. The command line, benchmarks and the calls of `quoin/client` use it.
+ * One Redis-protocol connection. Requests are sent in order, those of one loop iteration in one write, and replies arrive in the
+ * same order. The command line, benchmarks and the calls of `quoin/client` use it.
  *
- * Invariants: every request is answered exactly once, by a reply or an error; after the first failure the connection is closed
- * and nothing is sent any more. A request whose answer did not come has an unknown outcome, and says so.
+ * Invariants: every request completes exactly once, with a reply or an error; after the first failure the connection is closed
+ * and nothing more is sent. A request that got no reply has an unknown outcome, and its error says so.
  */
 import type { Socket } from 'node:net';
 import { formatAddress } from '../base/address.js';
@@ -19,18 +19,18 @@ export interface RespClientOptions {
   readonly port: number;
   /** Absent: the connection is not encrypted. */
   readonly tls?: TlsOptions | undefined;
-  /** For connecting, and for each answer. */
+  /** The timeout for connecting, and for each reply. */
   readonly timeoutMs: number;
-  /** Does the connection keep the process alive while nothing is asked? Default: true. */
+  /** Whether the connection keeps the process alive while it is idle. Default: true. */
   readonly holdsProcess?: boolean;
-  /** Late answers do not end the connection. Default: false. */
+  /** If true, a late reply does not close the connection. Default: false. */
   readonly isPatient?: boolean;
-  /** Gets the messages of channels, where the connection speaks RESP3. */
+  /** Receives pub/sub messages on a RESP3 connection. */
   readonly listener?: MessageListener;
 }
 
 export interface MessageListener {
-  /** `message`: its kind, the channel, and the content. */
+  /** `message` consists of the push type, the channel and the payload. */
   received(message: readonly RespValue[]): void;
 }
 
@@ -41,7 +41,7 @@ export interface PendingRequest {
   answered(value: RespValue): void;
   /** The connection has ended; the request may have been carried out. */
   failed(error: QuoinError): void;
-  /** Asked now and then, the oldest request first: is it over, so that its answer is no longer needed? */
+  /** Returns whether the request has ended, so that its reply is no longer needed. It is polled periodically, oldest request first. */
   isOver(nowMs: number): boolean;
 }
 
@@ -70,7 +70,7 @@ class PendingAnswer implements PendingRequest {
 
 export type RespArgument = string | Buffer;
 
-/** How often answers are checked for being late: one timer for each connection, none for each request. */
+/** How often replies are checked for timeouts. There is one timer per connection instead of one per request. */
 const CHECKS_PER_TIMEOUT = 8;
 /** As much as Node.js reads at once into buffers of its own. */
 const READ_BYTES = 64 * 1024;
@@ -86,7 +86,7 @@ export class RespClient {
   readonly #address: string;
   readonly #holdsProcess: boolean;
   readonly #listener: MessageListener | undefined;
-  /** Requests without an answer, oldest first; those before `#first` are answered. */
+  /** Requests in the order sent. Those before `#first` have been answered. */
   #waiting: PendingRequest[] = [];
   #first = 0;
   readonly #writer = new RequestWriter();
@@ -109,7 +109,7 @@ export class RespClient {
     socket.on('error', (error) => this.#fail(this.#lost(error.message)));
     socket.on('close', () => this.#fail(this.#lost('the connection was closed')));
     if (options.isPatient === true) {
-      // The system notices when the node has vanished.
+      // TCP keep-alive detects a node that has vanished.
       socket.setKeepAlive(true, options.timeoutMs);
       return;
     }
@@ -177,7 +177,7 @@ export class RespClient {
     });
   }
 
-  /** False: the connection has ended, and nothing more will be sent. */
+  /** False once the connection has ended; nothing more will be sent. */
   get usable(): boolean {
     return this.#failure === undefined;
   }
@@ -194,8 +194,8 @@ export class RespClient {
   }
 
   /**
-   * Begins a request on a usable connection: the caller writes the whole of it to what it gets, at once. Requests of one turn of the event
-   * loop leave in one write.
+   * Begins a request on a usable connection. The caller must immediately write the whole request to the returned writer. Requests
+   * of one loop iteration are sent in one write.
    */
   begin(request: PendingRequest): RequestWriter {
     request.sentAtMs = performance.now();
@@ -247,7 +247,7 @@ export class RespClient {
   }
 
   #take(value: RespValue): void {
-    // The reply to SUBSCRIBE has the form of a message, too.
+    // The reply to SUBSCRIBE is a push too, but it answers a request.
     if (value instanceof RespPush && !/subscribe$/.test(String(value[0]))) {
       this.#listener?.received(value);
       return;
@@ -258,7 +258,7 @@ export class RespClient {
       return;
     }
     this.#first++;
-    // The answered front is cut off now and then, so that each answer costs the same.
+    // Drop the answered front of the queue only occasionally, which amortizes the cost.
     if (this.#first === this.#waiting.length) {
       this.#waiting = [];
       this.#first = 0;

@@ -1,12 +1,13 @@
 /**
  * Error replies of the Redis protocol as errors with the codes of `docs/errors.md`. A node adds the code to each error reply of a
- * connection that has sent `CLIENT ERRORS CODES`. Older nodes do not know that command; for them the error word decides.
+ * connection that has sent `CLIENT ERRORS CODES`. Older nodes do not know that command; for them the code is derived from the
+ * reply's first word.
  */
 import { type ErrorCode, QuoinError } from '../base/errors.js';
 import { isErrorCode } from './problem.js';
 import type { RespError } from './resp-reader.js';
 
-/** Words that belong to one code, or of whose codes the caller may expect the same. */
+/** Error prefixes that map to one code, or to several codes that the caller can treat alike. */
 const CODES_BY_WORD: Readonly<Record<string, ErrorCode>> = {
   WRONGTYPE: 'WRONG_TYPE',
   CROSSSLOT: 'CROSS_SLOT',
@@ -21,7 +22,7 @@ const CODES_BY_WORD: Readonly<Record<string, ErrorCode>> = {
   NOAUTH: 'NOT_AUTHENTICATED',
   WRONGPASS: 'NOT_AUTHENTICATED',
 };
-/** A node says so before it hangs up. */
+/** The error that a TLS port sends before it closes the connection. */
 const NEEDS_TLS = /^ERR (this port needs .*)/;
 const TLS_REMEDY =
   'Begin the address with rediss://, and name the files that are needed with the options ca, cert and key.';

@@ -1,13 +1,17 @@
 /**
- * Reads RESP2 replies from a stream of chunks, and of RESP3 the messages of channels. Bytes are looked at once, where they lie: only a
- * line that is cut between chunks is put together first.
+ * Parses RESP2 replies, and RESP3 pub/sub messages, from a stream of chunks. Bytes are parsed once and in place; only a line that
+ * is split across chunks is joined first.
  *
- * Invariants: nothing is read past a reply's end; what is given out is a copy, so the chunk may be used again, and a small value that
- * an application keeps does not hold a large chunk in memory; malformed input throws PROTOCOL_ERROR and the reader is of no more use.
+ * Invariants: nothing is read past the end of a reply; emitted values are copies, so the chunk may be reused, and a small value
+ * that an application keeps does not hold a large chunk in memory; malformed input throws PROTOCOL_ERROR and leaves the reader
+ * unusable.
  */
 import { QuoinError } from '../base/errors.js';
 
-/** A reply `-...`; the text holds the error word. Replies are values, so that one of many may be an error. */
+/**
+ * An error reply (`-...`); the message includes the error prefix. It is emitted as a value, so that one reply among many can be
+ * an error.
+ */
 export class RespError extends Error {
   override readonly name = 'RespError';
 }
@@ -35,7 +39,7 @@ const MAX_DEPTH = 32;
 /** A number with this many digits is always exact. */
 const EXACT_DIGITS = 15;
 const MAX_DIGITS = 19;
-/** Up to this size a plain loop beats the call that copies. */
+/** Up to this size a plain loop is faster than a native copy. */
 const LOOP_BYTES = 24;
 const EMPTY = Buffer.alloc(0);
 
@@ -52,23 +56,23 @@ export class RespReader {
   readonly #onReply: (value: RespValue) => void;
   /** The part of a line that earlier chunks held. */
   #line: Buffer = EMPTY;
-  /** A bulk string that is being read, and how much of it, with its line end, is still missing. */
+  /** The bulk string being read, how many of its bytes have arrived, and how much of its CRLF is missing. */
   #bulk: Buffer | undefined;
   #bulkFilled = 0;
   #trailerMissing = 0;
   readonly #arrays: OpenArray[] = [];
-  /** Where the reply at hand ends. */
+  /** The read position in the current input. */
   #position = 0;
 
   constructor(onReply: (value: RespValue) => void) {
     this.#onReply = onReply;
   }
 
-  /** Takes the next bytes, which may change afterwards. */
+  /** Parses the next chunk. The caller may reuse it afterwards. */
   push(chunk: Buffer): void {
     this.#position = 0;
     if (this.#line.length > 0) {
-      // The chunk up to the line's end: what follows may be large.
+      // Join only up to the end of the line, since what follows may be large.
       const end = chunk.indexOf(LF) + 1;
       const line = Buffer.concat([this.#line, end > 0 ? chunk.subarray(0, end) : chunk]);
       this.#line = EMPTY;
@@ -92,7 +96,7 @@ export class RespReader {
     this.#line = Buffer.from(line);
   }
 
-  /** Reads a line, and the bulk string behind it as far as it is there. False: the line has no end yet. */
+  /** Reads a line, and as much of the following bulk string as has arrived. Returns false if the line is incomplete. */
   #readLine(input: Buffer): boolean {
     const start = this.#position;
     switch (input[start]) {
@@ -142,7 +146,7 @@ export class RespReader {
     }
   }
 
-  /** The number behind the type of a line; undefined: the line has no end yet. */
+  /** Reads the number after a line's type byte. Returns undefined if the line is incomplete. */
   #readNumber(input: Buffer): number | bigint | undefined {
     let at = this.#position + 1;
     const sign = input[at];

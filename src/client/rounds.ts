@@ -1,11 +1,13 @@
 /**
- * Takes a call from node to node until one of them has answered, in rounds with longer and longer pauses between them.
+ * Retries a call on one node after another until one responds, in rounds with exponential backoff between them.
  *
- * A write in doubt is sent again under its stamp. Eventual buckets go by the version in the stamp, which may lack one: there a repeat would be a
- * newer write and replace what others wrote in between. So before a write in doubt is repeated, a node is asked what kind of bucket it is for.
- * Nothing of that is remembered: a call without trouble costs nothing more, and a bucket's name may pass to one of another kind.
+ * A write with an unknown outcome is retried under its idempotency key (`stamp`). Eventual buckets deduplicate by the version in
+ * the stamp, but a stamp may have none: a retry would then be a newer write and overwrite what others wrote in between. So before
+ * such a write is retried, a node is asked for the kind of bucket. The result is not cached: a call without failures pays nothing
+ * for it, and a bucket's name may be reused for another kind.
  *
- * Invariants: a call has one attempt in flight at a time; a write that may have been done is sent again only where a repeat is recognized.
+ * Invariants: a call has one attempt in flight at a time; a write that may have been applied is retried only where the retry is
+ * recognized.
  */
 import { asError, QuoinError } from '../base/errors.js';
 import { type Attempts, isTroubleOfNode } from './attempts.js';
@@ -20,9 +22,9 @@ const LONGEST_PAUSE_MS = 500;
 
 export interface RoundsOptions {
   readonly transports: Transports;
-  /** How long one node may be silent. */
+  /** How long to wait for one node to send anything. */
   readonly silenceMs: number;
-  /** Ends the call, with a `QuoinError` as its reason. */
+  /** Aborts the call, with a `QuoinError` as its reason. */
   readonly signal: AbortSignal;
 }
 
@@ -34,7 +36,7 @@ export class Rounds<Result> {
   /** Nodes that were asked in this round. */
   readonly #asked = new Set<NodeAddress>();
   #pauseMs = FIRST_PAUSE_MS;
-  /** The bucket is known to carry out once what is sent twice. */
+  /** Whether the bucket is known to deduplicate retries, or the call is idempotent. */
   #recognizesRepeats: boolean;
 
   constructor(call: Call<Result>, attempts: Attempts, options: RoundsOptions) {
@@ -80,7 +82,7 @@ export class Rounds<Result> {
     return result;
   }
 
-  /** Returns the error with which the call ends; undefined: it may be tried again. */
+  /** Returns the final error, or undefined if the call may be retried. */
   #failed(node: NodeAddress, error: unknown): Error | undefined {
     const { signal } = this.#options;
     if (error instanceof NoAnswer) {
@@ -93,7 +95,10 @@ export class Rounds<Result> {
     return this.#attempts.refused(error);
   }
 
-  /** False: this node cannot tell whether a write in doubt may be repeated. Throws when it may not. */
+  /**
+   * Checks whether a write with an unknown outcome may be retried. Returns false if this node cannot tell, and throws if it may
+   * not.
+   */
   async #mayAsk(node: NodeAddress): Promise<boolean> {
     const { doubt, stamp } = this.#attempts;
     if (doubt === undefined || this.#recognizesRepeats) return true;
@@ -104,7 +109,7 @@ export class Rounds<Result> {
       this.#attempts.last = found;
       return false;
     }
-    // Nodes of version 0.1 name their replication alone.
+    // Nodes of version 0.1 report only the bucket's `replication`.
     const isLinearizable = found?.linearizable === true || found?.replication === 'raft';
     if (!isLinearizable && !(found?.recognizesRepeats === true && stamp?.hasVersion === true))
       throw unrepeatable(doubt, `a repeat in bucket '${bucket}' would be one more write`);
@@ -112,7 +117,7 @@ export class Rounds<Result> {
     return true;
   }
 
-  /** What a node says of a bucket, or why it says nothing. */
+  /** Returns a node's description of a bucket, or the error that prevented it. */
   async #describe(
     bucket: string,
     node: NodeAddress,
@@ -127,7 +132,7 @@ export class Rounds<Result> {
       return problem;
     } catch (error) {
       if (!(error instanceof NoAnswer)) throw error;
-      // That the time ran out in this question says less than what was answered before.
+      // A timeout in this lookup is less informative than the earlier failure, so report that one.
       if (signal.aborted) throw this.#givenUp(false);
       this.#nodes.putAside(node, performance.now());
       return unreachable(node, error);
@@ -138,7 +143,7 @@ export class Rounds<Result> {
     return this.#attempts.givenUp(this.#options.signal.reason as QuoinError, isPending);
   }
 
-  /** A little longer each time, by chance up to twice as long, so that clients do not come back all at once. */
+  /** Exponential backoff with up to 100% jitter, so that clients do not all retry at once. */
   #pause(): Promise<void> {
     const pauseMs = this.#pauseMs * (1 + Math.random());
     this.#pauseMs = Math.min(LONGEST_PAUSE_MS, this.#pauseMs * 2);

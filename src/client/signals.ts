@@ -1,7 +1,7 @@
-/** Waiting that an `AbortSignal` can end. */
+/** Helpers for waits that an `AbortSignal` can cancel. */
 import { startRealTimer } from './timers.js';
 
-/** What each signal ends. */
+/** The abort callbacks of each signal. */
 const ENDED_BY = new WeakMap<AbortSignal, Set<() => void>>();
 
 function endAll(this: AbortSignal): void {
@@ -9,8 +9,8 @@ function endAll(this: AbortSignal): void {
 }
 
 /**
- * Calls back when the signal is aborted. Returns what takes that back. An application may give one signal to thousands of calls, and Node.js warns
- * of more than ten listeners: so there is one for all.
+ * Calls `callback` when the signal is aborted. Returns a function that unregisters it. An application may pass one signal to
+ * thousands of calls, and Node.js warns about more than ten listeners, so all callbacks share one listener.
  */
 export function onAbort(signal: AbortSignal, callback: () => void): () => void {
   const known = ENDED_BY.get(signal);

@@ -24,7 +24,7 @@ function textOf({ message, path = [] }: Issue): string {
   return keys.length === 0 ? message : `${keys.join('.')}: ${message}`;
 }
 
-/** What the schema makes of a value. Throws the error that `refusal` makes of the schema's complaints. */
+/** Returns the schema's output for a value. If validation fails, throws the error that `refusal` builds from the issues. */
 export async function validated<Output>(
   schema: StandardSchema<unknown, Output>,
   value: unknown,

@@ -1,11 +1,11 @@
 /**
- * A subscription to a channel as an application holds it: what arrives waits here until the application asks for it.
+ * The application's handle on a channel subscription. Incoming messages are buffered here until the application reads them.
  *
- * Invariant: what waits is bounded. An application that is too slow loses the messages that wait, and is told so.
+ * Invariant: the buffer is bounded. An application that is too slow loses the buffered messages, and gets a `missed` event.
  */
 import { LIMITS } from '../base/limits.js';
 
-/** What a subscription gives out. */
+/** An event that a subscription yields. */
 export type ChannelEvent =
   | { readonly type: 'message'; readonly message: Buffer }
   /** Messages may have been missed: the connection was lost for a moment, or the application was too slow. */
@@ -70,7 +70,7 @@ export class ChannelSubscription implements Subscription {
     this.#readiness = new Promise((resolve, reject) => {
       this.#settleReadiness = { resolve, reject };
     });
-    // An application that does not ask learns of a failure from its loop.
+    // Avoid an unhandled rejection. An application that does not call `ready` gets the failure from its loop.
     this.#readiness.catch(() => undefined);
     signal?.addEventListener('abort', this.#abort);
   }
@@ -79,7 +79,7 @@ export class ChannelSubscription implements Subscription {
     return this.#readiness;
   }
 
-  /** The cluster knows of it, for the first time or again. */
+  /** Called when the cluster has confirmed the subscription, initially or after a reconnect. */
   began(): void {
     if (this.#settleReadiness === undefined) this.#add(MISSED, 0);
     this.#settleReadiness?.resolve();
@@ -138,7 +138,7 @@ export class ChannelSubscription implements Subscription {
     return this;
   }
 
-  /** Messages that have arrived can still be read. */
+  /** Ends the subscription. Messages that have already arrived can still be read. */
   end(): void {
     this.#finish();
     for (const { resolve } of this.#readers.splice(0)) resolve(OVER);

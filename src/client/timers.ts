@@ -23,7 +23,7 @@ export const startRealTimer: StartTimer = (delayMs, callback) => {
   return () => realClearTimeout(timer);
 };
 
-/** The time by which an application's leases, schedules and waits run. A test store has one that the test advances. */
+/** The clock that drives an application's leases, schedules and waits. A test store has one that the test advances. */
 export interface ApplicationClock {
   /** Milliseconds since 1970. */
   wallMs(): number;

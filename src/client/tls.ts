@@ -1,7 +1,7 @@
 /** How a client speaks to nodes whose ports need TLS. */
 import { builtinModule } from './platform.js';
 
-/** Texts in PEM. */
+/** Certificates and keys in PEM format. */
 export interface TlsOptions {
   /** Certificate of the authority that has issued those of the nodes. Default: the authorities that Node.js knows. */
   readonly ca?: string | Buffer;
@@ -14,7 +14,7 @@ export function httpScheme(tls: TlsOptions | undefined): 'http' | 'https' {
   return tls === undefined ? 'http' : 'https';
 }
 
-/** For the handshake, where a server has certificates for several names; an address is not a name. */
+/** Returns the SNI name for the handshake. An IP address is not a valid server name. */
 export function serverName(host: string): { readonly servername?: string } {
   return builtinModule('node:net')?.isIP(host) === 0 ? { servername: host } : {};
 }
@@ -29,7 +29,7 @@ export function connectionProblem(error: Error): string {
   return reason === undefined ? error.message : `the TLS handshake failed: ${reason}`;
 }
 
-/** What is wrong when OpenSSL refuses a certificate, or has not found any TLS; undefined: something else. */
+/** Returns the remedy for a rejected certificate or a port without TLS, or undefined for other errors. */
 export function tlsRemedy({ code = '' }: NodeJS.ErrnoException): string | undefined {
   if (/CERT|ISSUER|SIGNATURE/.test(code))
     return "Name the certificate of the nodes' authority with the option ca, and a host that their certificates name.";

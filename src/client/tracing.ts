@@ -1,9 +1,11 @@
 /**
  * Traces for applications that use OpenTelemetry: a span for each call, by its semantic conventions for database clients.
  *
- * An application that traces has registered a tracer provider with `@opentelemetry/api`, which keeps it under a global symbol for all copies of itself.
- * The client looks there instead of importing the package. So nothing is loaded, bundlers have nothing to resolve, and without a provider a call costs
- * one look at that symbol.
+ * An application that traces has registered a tracer provider with `@opentelemetry/api`, which keeps it under a global symbol for
+ * all copies of itself.
+ * The client looks there instead of importing the package. So nothing is loaded, bundlers have nothing to resolve, and without a
+ * provider a call costs
+ * one lookup of that symbol.
  */
 import { QuoinError } from '../base/errors.js';
 import type { Call } from './call.js';
@@ -16,7 +18,7 @@ interface Span {
 }
 
 interface Tracer {
-  /** The span that is active becomes its parent. */
+  /** The active span becomes the parent of the new one. */
   startSpan(
     name: string,
     options: { readonly kind: number; readonly attributes: Readonly<Record<string, string>> },
@@ -36,7 +38,7 @@ const OPEN_TELEMETRY = Symbol.for('opentelemetry.js.api.1');
 const CLIENT = 2;
 const ERROR = 2;
 
-/** Undefined: the application does not trace. */
+/** Returns undefined if the application has not registered a tracer provider. */
 export function tracerProvider(): TracerProvider | undefined {
   return (globalThis as { readonly [OPEN_TELEMETRY]?: OpenTelemetry })[OPEN_TELEMETRY]?.trace;
 }
@@ -70,7 +72,7 @@ export async function runTraced<Result>(
 
 function noteFailure(span: Span, error: unknown): void {
   if (error instanceof QuoinError) {
-    // Another client was faster, which callers expect.
+    // Losing a race to another client is an expected outcome, not a span error.
     if (error.code === 'CONDITION_FAILED') return;
     span.setAttribute('db.response.status_code', error.code);
     span.setAttribute('error.type', error.code);

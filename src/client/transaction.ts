@@ -1,8 +1,8 @@
 /**
- * An optimistic transaction: what it reads is remembered with its version, its writes wait until the end, and then all of them are done if every key
- * that was read still has its version.
+ * An optimistic transaction. Reads are recorded with their versions and writes are buffered. At commit, all writes are applied if
+ * every key that was read still has its version.
  *
- * Invariants: a key is read once, so it does not change within the transaction; a read behind a write shows what was written.
+ * Invariants: a key is read once, so it does not change within the transaction; a read after a write returns what was written.
  */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -22,18 +22,18 @@ const MOST_ATTEMPTS = 100;
 const FIRST_PAUSE_MS = 1;
 const LONGEST_PAUSE_MS = 100;
 
-/** What a transaction has to do with one key at its end. */
+/** The condition and the write that a transaction commits for one key. */
 export interface TransactionStep {
   readonly key: Buffer;
-  /** The version that the key must have; undefined: it was not read. */
+  /** The version that the key must have, or undefined if it was not read. */
   expected: number | 'absent' | undefined;
-  /** Undefined: the key is not written. */
+  /** Undefined if the key is not written. */
   write: { readonly value: Buffer; readonly ttlMs: number | undefined } | 'delete' | undefined;
 }
 
-/** A bucket that can end a transaction. */
+/** A bucket that can commit a transaction. */
 export interface TransactionalBucket extends Bucket {
-  /** Does all steps as one, or none. Resolves to false when a key has another version than expected. */
+  /** Applies all steps atomically. Resolves to false if a key does not have the expected version. */
   commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean>;
 }
 
@@ -72,7 +72,7 @@ class OptimisticTransaction implements Transaction {
     this.#stepOf(key).write = 'delete';
   }
 
-  /** What is to be done at the end. */
+  /** The steps to commit. */
   get steps(): readonly TransactionStep[] {
     return [...this.#steps.values()].filter(
       ({ expected, write }) => expected !== undefined || write !== undefined,
@@ -115,10 +115,10 @@ export async function runTransaction<Result>(
     const tx = new OptimisticTransaction(bucket, { signal: options.signal });
     const result = await unlessAborted(Promise.resolve(work(tx)), signal);
     const { steps } = tx;
-    // One read is a moment by itself.
+    // A single read is atomic by itself and needs no commit.
     const isRead = steps.every(({ write }) => write === undefined) && steps.length < 2;
     if (isRead || (await bucket.commit(steps, options))) return result;
-    // A random pause, so that two transactions do not meet again.
+    // Back off for a random time, so that two transactions do not collide again.
     await pause(pauseMs * Math.random(), signal);
     pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2);
   }

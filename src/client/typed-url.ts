@@ -1,23 +1,26 @@
 /**
- * URLs as people type them, with a user and a password before the host. A `/`, `?` or `#` ends the host of a URL, so a password that has one is
- * cut there: its user is taken for the host, and the rest for a path.
+ * Helpers for user-typed URLs with credentials before the host. A `/`, `?` or `#` ends the host part of a URL, so a password that
+ * contains one is cut there: the user name is parsed as the host, and the rest as a path.
  *
- * Invariant: no message repeats what may be part of a password.
+ * Invariant: no error message repeats anything that may be part of a password.
  */
 
-/** What to write instead. */
+/** The hint that tells the user how to escape these characters. */
 export const ENCODED_LOGIN =
   "in the user and password of a URL write %2F for '/', %3F for '?', %23 for '#', %5C for '\\' and %2C for ','";
 
-/** Does the host end before the user and the password do? No path, query or fragment of Quoin's URLs has an `@`. */
+/**
+ * Returns whether an unescaped character ends the host part inside the credentials. No path, query or fragment of Quoin's URLs
+ * has an `@`.
+ */
 export function isLoginCut(text: string): boolean {
   const [, scheme = '', rest = ''] = /^([a-z][a-z0-9+.-]*:\/\/)?(.*)$/is.exec(text) ?? [];
-  // In URLs of the web a backslash is a slash.
+  // In HTTP URLs a backslash counts as a slash.
   const end = rest.search(/^https?:/i.test(scheme) ? /[/?#\\]/ : /[/?#]/);
   return end >= 0 && rest.includes('@', end);
 }
 
-/** For messages: the user and the password are everything before the last `@`. */
+/** Strips the credentials, which are everything before the last `@`, for use in error messages. */
 export function withoutLogin(text: string): string {
   return text.replace(/^([a-z][a-z0-9+.-]*:\/\/)?.*@/is, '$1');
 }

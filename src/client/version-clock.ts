@@ -1,37 +1,37 @@
 /**
- * Gives writes to eventual buckets the versions by which replicas recognize a repeat: one version for all attempts of a write. They are made of
- * cluster time, which nodes report, not of this machine's clock.
+ * Assigns versions to writes to eventual buckets. All attempts of a write carry the same version, by which replicas recognize a
+ * retry. Versions are based on the cluster time that nodes report, not on this machine's clock.
  *
- * Invariants: no version is given twice, and each is above all that were given before; versions differ from cluster time by
- * at most half the time that the quickest report took. Where a version lies below what was written before, or another client or a node has given a
- * key the same one, replicas report a newer one.
+ * Invariants: versions are unique and strictly increasing; they differ from cluster time by at most half the round trip of the
+ * fastest report. If a version is below the key's current one, or another client or a node has used the same one for the key,
+ * replicas report a newer version.
  */
 import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../base/eventual-version.js';
 
-/** Versions that a client can give in one millisecond; the low bits that remain tell clients apart. */
+/** Versions that a client can assign per millisecond. The remaining low bits distinguish clients. */
 const TURNS_PER_MS = 128;
 const CLIENTS = VERSIONS_PER_MS / TURNS_PER_MS;
 
 export class VersionClock {
   readonly #client = Math.floor(Math.random() * CLIENTS);
-  /** Cluster time is ahead of `performance.now` by something between these two; undefined: no node has reported it. */
+  /** The bounds of the offset of cluster time from `performance.now`, or undefined until a node has reported its time. */
   #aheadMs: { readonly least: number; readonly most: number } | undefined;
-  /** The last version given, without the client's bits. */
+  /** The last version assigned, without the client's bits. */
   #latest = 0;
 
-  /** A node reported `timeMs` at some time between the two, by `performance.now`. */
+  /** Records that the cluster time was `timeMs` at some point between `askedAtMs` and `answeredAtMs`, both by `performance.now`. */
   learn(timeMs: number, askedAtMs: number, answeredAtMs: number): void {
     const least = timeMs - answeredAtMs;
     const most = timeMs - askedAtMs;
     const known = this.#aheadMs;
-    // Reports that contradict each other prove that a clock was set, or has stood still: then the latest one holds.
+    // Contradictory reports prove that a clock was set or has stood still. The latest report then wins.
     const agrees = known !== undefined && least <= known.most && known.least <= most;
     this.#aheadMs = agrees
       ? { least: Math.max(least, known.least), most: Math.min(most, known.most) }
       : { least, most };
   }
 
-  /** A version above `above`; undefined while the time is not known. */
+  /** Returns a new version greater than `above`, or undefined while the cluster time is unknown. */
   next(above = 0): number | undefined {
     if (this.#aheadMs === undefined) return undefined;
     const { least, most } = this.#aheadMs;

@@ -1,23 +1,24 @@
 /**
- * The client's side of exactly-once writes (Ongaro's thesis, 6.3): every write carries a session and a sequence, the same
- * in each of its attempts, and each group's state machine carries a pair out once. With every attempt goes the lowest
- * sequence that is still open: the answers below it have arrived, so the groups may forget them.
+ * The client's side of exactly-once writes (Ongaro's thesis, 6.3). Every write carries a session id and a sequence number, the
+ * same in all its attempts, and each group's state machine applies each such pair once. Every attempt also carries the lowest
+ * outstanding sequence number: the responses below it have arrived, so the groups may forget them.
  *
- * Invariants: a pair names one write for good; `acknowledgedBelow` is never above the sequence it travels with; a session has
- * at most `LIMITS.maxSessionWindow` sequences between its lowest open one and its next.
+ * Invariants: a pair identifies one write forever; `acknowledgedBelow` is never above the sequence number that it is sent with; a
+ * session has at most `LIMITS.maxSessionWindow` sequence numbers between its lowest outstanding one and its next.
  *
- * Eventual buckets have no session tables. There a repeat is recognized by its version (`version-clock.ts`), which a write keeps through all its
- * attempts, with one exception: when the first answer to it is that the key has a newer version, it gets another one above that, so that it
- * replaces what was there before it began. When an earlier attempt may have been done it does not: what is newer may have been written since.
+ * Eventual buckets have no session tables. They recognize a retry by its version (`version-clock.ts`), which a write keeps
+ * through all its attempts, with one exception: if the first response says that the key has a newer version, the write gets a
+ * version above that, so that it replaces what was there before it began. This is not done if an earlier attempt may have been
+ * applied, because the newer value may have been written after it.
  *
- * Departure: one write that is stuck would hold the window up for all. Then the client goes on under a new session; the
- * old one ends when its last write does.
+ * Departure from the thesis: one stuck write would block the window for all others, so the client then continues under a new
+ * session. The old session ends when its last write does.
  */
 import { LIMITS } from '../base/limits.js';
 import { encodedWord, type RequestWriter } from './request-writer.js';
 import { VersionClock } from './version-clock.js';
 
-/** Words that a stamp adds to a request of the Redis protocol. */
+/** The number of arguments that a `WriteStamp` adds to a RESP request. */
 export const STAMP_WORDS = 5;
 const SESSION_BYTES = 8;
 const NOBODY = '0'.repeat(2 * SESSION_BYTES);
@@ -30,10 +31,10 @@ function randomSession(): string {
 
 class WriteSession {
   readonly id = randomSession();
-  /** The option of `QUOIN.WRITE` and `QUOIN.REMOVE`, up to the sequence. */
+  /** The encoded start of the STAMP option of `QUOIN.WRITE` and `QUOIN.REMOVE`: everything before the sequence number. */
   readonly option = Buffer.concat([encodedWord('STAMP'), encodedWord(this.id)]);
   #next = 1;
-  /** In ascending order, since sequences are opened in it. */
+  /** The outstanding sequence numbers. Insertion order is ascending order. */
   readonly #open = new Set<number>();
 
   get lowestOpen(): number {
@@ -56,7 +57,7 @@ class WriteSession {
   }
 }
 
-/** One write's place in its session. */
+/** The idempotency key of one write: its session, its sequence number and its version for eventual buckets. */
 export class WriteStamp {
   readonly #session: WriteSession;
   readonly #sequence: number;
@@ -70,17 +71,17 @@ export class WriteStamp {
     this.#version = versions.next();
   }
 
-  /** Do eventual buckets recognize the write, too? */
+  /** Whether the write has a version, so that eventual buckets can recognize a retry too. */
   get hasVersion(): boolean {
     return this.#version !== undefined;
   }
 
-  /** No attempt was done: the next ones are to replace this version. */
+  /** Gives the next attempts a version above `version`. Called only if no earlier attempt was applied. */
   putAbove(version: number): void {
     this.#version = this.#versions.next(version);
   }
 
-  /** The stamp as headers of an attempt that is made now. */
+  /** Returns the stamp as HTTP headers for an attempt that is sent now. */
   headers(): Readonly<Record<string, string>> {
     return {
       'quoin-session': this.#session.id,
@@ -90,7 +91,7 @@ export class WriteStamp {
     };
   }
 
-  /** The same as `STAMP_WORDS` words of a request. */
+  /** Writes the stamp as `STAMP_WORDS` arguments of a RESP request. */
   write(writer: RequestWriter): void {
     writer.encoded(this.#session.option);
     writer.number(this.#sequence);
@@ -98,7 +99,7 @@ export class WriteStamp {
     writer.number(this.#version ?? 0);
   }
 
-  /** The write has its answer, or is given up: it will not be sent again. */
+  /** Marks the write as answered or abandoned: it will not be sent again. */
   end(): void {
     this.#session.end(this.#sequence);
   }

@@ -1,6 +1,6 @@
 /**
- * The node's side of the bucket handles: receives packets of calls, submits them, and sends the answers of a turn back as one
- * packet.
+ * The node's side of the bucket handles: receives packets of calls, submits them, and sends the responses of each loop iteration
+ * back as one packet.
  *
  * Invariants: every call is answered once; no error here reaches the node while it completes a request.
  */
@@ -50,7 +50,7 @@ function answeredOf(reply: Reply): Answered | ErrorReply {
   }
 }
 
-/** By the same rules as the HTTP server. */
+/** Checks `r` and `w` by the same rules as the HTTP server. */
 function refusalOfChoice(
   quorum: QuorumChoice | undefined,
   bucket: BucketDescription,
@@ -62,12 +62,12 @@ function refusalOfChoice(
 const RESET = Buffer.from('reset');
 const NOTHING = Buffer.alloc(0);
 
-/** Undefined: from now on. */
+/** Decodes a watch position. An empty argument becomes undefined, which means from now on. */
 function positionIn(argument: Buffer): string | undefined {
   return argument.length === 0 ? undefined : argument.toString('latin1');
 }
 
-/** As `EmbeddedBucket` reads them. */
+/** Encodes the changes of an event in the form that `EmbeddedBucket` decodes. */
 function answeredChanges({ kind, changes }: WatchEvent, position: Buffer): readonly Answered[] {
   if (kind === 'reset') return [[RESET, NOTHING, null, 0, position]];
   return changes.map(({ type, key, value, version }) => [
@@ -79,7 +79,7 @@ function answeredChanges({ kind, changes }: WatchEvent, position: Buffer): reado
   ]);
 }
 
-/** The call that stands in the arguments of a `FENCED` one, and its token. */
+/** Unwraps a `FENCED` call into the inner call and its fencing token. */
 function fencedCall({ args, ...call }: Call): [call: Call, token: number] {
   const [token, command, ...rest] = args;
   return [{ ...call, command: command!.toString('latin1') as CommandName, args: rest }, Number(token)];
@@ -106,12 +106,12 @@ export class CallHost {
     readCalls(packet, (call) => this.#carryOut(call));
   }
 
-  /** Sends the present answers without waiting for the end of the turn. */
+  /** Sends the buffered responses without waiting for the end of the loop iteration. */
   flush(): void {
     if (!this.#answers.empty) this.#send(this.#answers.take());
   }
 
-  /** Answers all waiting calls as if their time were over. The handles repeat those that they still need. */
+  /** Completes all waiting calls as if they had timed out. The handles resend those that they still need. */
   endWaits(): void {
     for (const wait of this.#waits) wait.abort();
   }
@@ -147,7 +147,7 @@ export class CallHost {
     else this.#submit(call, undefined, bucket);
   }
 
-  /** Undefined: the call is a command of the store. */
+  /** Starts a call that completes asynchronously. Returns undefined if the call is a command of the store. */
   #answerLater(call: Call, bucket: BucketDescription): Promise<Answered> | undefined {
     switch (call.command) {
       case WATCH:
@@ -182,7 +182,7 @@ export class CallHost {
     return (await this.#locks.leave(bucket, Buffer.from(args[0]!), Number(args[1]))) ? 1 : 0;
   }
 
-  /** `token`: of a lock that must be held. */
+  /** `token` is the fencing token of a lock that must be held. */
   #submit(call: Call, token: number | undefined, bucket: BucketDescription): void {
     const command = this.#commandOf(call, token, bucket);
     if (command instanceof ErrorReply) {
@@ -204,7 +204,7 @@ export class CallHost {
     });
   }
 
-  /** The command for the store, or why it is refused. */
+  /** Returns the command for the store, or the error that rejects it. */
   #commandOf(
     call: Call,
     token: number | undefined,
@@ -233,7 +233,7 @@ export class CallHost {
     const position = positionIn(after!);
     const stream = new EventStream(this.#node, { bucket, prefix: prefix!, after: position });
     const { events, position: reached } = await this.#waiting((signal) => {
-      // A watch that has not begun has no position to answer with.
+      // A watch that has not begun has no position to return, so it is not aborted.
       if (position !== undefined) signal.addEventListener('abort', () => stream.close());
       return eventsOnce(stream, Number(waitMs), position === undefined);
     });
@@ -263,7 +263,7 @@ export class CallHost {
     }
   }
 
-  /** The arguments for the store, or why they are refused. */
+  /** Returns the arguments for the store, or the error that rejects them. */
   #argumentsOf(
     { command, args }: Call,
     token: number | undefined,
@@ -296,7 +296,7 @@ export class CallHost {
   }
 
   #complete(id: number, reply: Reply): void {
-    // Most answers leave with the node's turn, before this callback runs.
+    // Most responses are flushed at the end of the node's loop iteration, before this callback runs.
     if (this.#answers.empty) setImmediate(() => this.flush());
     const answered = answeredOf(reply);
     if (answered instanceof ErrorReply) this.#answers.error(id, errorOfReply(answered));

@@ -36,7 +36,7 @@ import { TemporaryDirectory } from './temporary-directory.js';
 const MAX_NODES = 32;
 const DEFAULT_NODES = 3;
 const READY_TIMEOUT_MS = 60_000;
-/** Attempts with ports of its own choice: another program may take one in between. */
+/** Start attempts with automatically chosen ports. Another program may take a port between its choice and its use. */
 const ATTEMPTS = 5;
 
 export interface StartClusterOptions {
@@ -55,8 +55,8 @@ export interface StartClusterOptions {
    */
   readonly preset?: 'redis';
   /**
-   * Created when they are missing, in addition to `default`, `raft` (both raft, lmdb) and `quorum` (quorum, lmdb), unless they
-   * describe these.
+   * Buckets to create if they are missing, in addition to the built-in `default`, `raft` (both raft, lmdb) and `quorum` (quorum,
+   * lmdb). An entry with one of these names replaces the built-in one.
    */
   readonly buckets?: readonly BucketOptions[];
   /**
@@ -66,7 +66,7 @@ export interface StartClusterOptions {
   readonly security?: StartNodeOptions['security'];
   /** How long the cluster may take until it answers requests, in milliseconds. Default: 60000. */
   readonly readyTimeoutMs?: number;
-  /** `level`: the lines that reach `logger`. */
+  /** `level` is the lowest level of the lines that reach `logger`. */
   readonly log?: StartNodeOptions['log'];
   /** Gets the log lines of all nodes. Default: they are dropped. */
   readonly logger?: Logger;
@@ -154,7 +154,7 @@ export async function startCluster(options: StartClusterOptions = {}): Promise<E
   }
 }
 
-/** The names of all options: JavaScript has no compiler that would report a wrong one. */
+/** The names of all options, for detecting misspelled ones in plain JavaScript. */
 const OPTION_NAMES: Readonly<Record<keyof StartClusterOptions, true>> = {
   nodes: true,
   dir: true,

@@ -10,7 +10,7 @@ import { QuoinError } from '../base/errors.js';
 import { closeAll, listenAt, takenHost } from '../base/listening.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
 
-/** A client that connects at this moment gets no answer, and tries again. */
+/** A server that only holds the port. A client that connects meanwhile is disconnected and retries. */
 const createDeafServer = (): Server => createServer((socket) => socket.destroy());
 
 function refusal(key: string, address: string, cause: unknown): QuoinError {
@@ -30,7 +30,7 @@ export async function checkDoorAddresses({ listen: doors, slack }: NodeConfigura
   if (slack !== undefined) addresses.push(['slack.listen', slack.listen]);
   const held: Server[] = [];
   try {
-    // All at the same time: so two servers with the same address are found too.
+    // Hold all addresses at the same time, so that two servers configured with the same address are detected too.
     for (const [key, address] of addresses) {
       const parsed = parseAddress(address);
       if (parsed === undefined)

@@ -74,7 +74,7 @@ const ANY = Buffer.from('any');
 const BEGIN = Buffer.from('0');
 const NOTHING = Buffer.alloc(0);
 const NEVER = new AbortController().signal;
-/** Stands for a missing time to live: the bucket's own applies. */
+/** The TTL argument that selects the bucket's default. */
 const OWN_TTL = -1;
 
 function bytesOf(answered: Answered | undefined): Buffer {
@@ -100,7 +100,7 @@ function textIn(answered: Answered | undefined): string {
   return bytesOf(answered).toString('latin1');
 }
 
-/** Type, key, value or null, version and position. */
+/** Decodes a change from its type, key, value or null, version and position. */
 function changeIn(answered: Answered): Change {
   const [type, key, value, version, position] = listOf(answered);
   const bytes = value === null ? undefined : bytesOf(value);
@@ -118,7 +118,7 @@ const WATCH_MS = Buffer.from(String(LONGEST_WAIT_MS));
 export class EmbeddedBucket extends BucketMethods {
   readonly name: string;
   readonly #caller: Caller;
-  /** Undefined: a lock holder notices the end of the node when it renews its lease. */
+  /** If it is undefined, a lock holder notices that the node has stopped when it next renews its lease. */
   readonly closing: AbortSignal | undefined;
 
   constructor(
@@ -186,7 +186,7 @@ export class EmbeddedBucket extends BucketMethods {
     checkOptions('touch', options);
     const ttl = Buffer.from(String(ttlOf({ ttlMs })));
     if (ttlMs > 0) return (await this.#change('pexpire', [toBuffer(key), ttl], options)) === 1;
-    // A key that never expires is not changed by the wish that it never does.
+    // PERSIST returns 0 for a key without a TTL, so check whether the key exists.
     return (await this.#change('persist', [toBuffer(key)], options)) === 1 || (await this.has(key, options));
   }
 
@@ -200,7 +200,7 @@ export class EmbeddedBucket extends BucketMethods {
     const words = [Buffer.from(command.name), ...command.args];
     if (command.isWrite) return await this.#change(WRITE_COLLECTION, words, options);
     if (command.isBulky !== true) return await this.#call(READ_COLLECTION, words, options);
-    // A loop goes on when a node of the cluster stops.
+    // Use `#wait`, so that an iteration continues when a node of the cluster stops.
     options?.signal?.throwIfAborted();
     return await this.#wait(READ_COLLECTION, words, options?.signal ?? NEVER);
   }
@@ -266,7 +266,7 @@ export class EmbeddedBucket extends BucketMethods {
     return this.#change('quoin.put', [toBuffer(key), toBuffer(value), ttl, condition], options, quorum);
   }
 
-  /** A call that may depend on a lock. */
+  /** Sends a write, wrapped in `FENCED` if the options have a fencing token. */
   #change(
     command: CommandName,
     args: readonly Buffer[],
@@ -290,7 +290,7 @@ export class EmbeddedBucket extends BucketMethods {
     return unlessAborted(this.#caller(this.name, command, args, quorum), signal);
   }
 
-  /** For near caches: keys that have changed behind a position. */
+  /** Returns the keys that have changed after a position. Used by near caches. */
   async changedKeys(after = '', waitMs: number): Promise<ChangedKeys> {
     const answered = await this.#wait(CHANGED, [Buffer.from(after), Buffer.from(String(waitMs))], NEVER);
     const [keys, position, isComplete, isReset] = listOf(answered);
@@ -305,10 +305,10 @@ export class EmbeddedBucket extends BucketMethods {
     };
   }
 
-  /** A call that may take long, and can be made again. */
+  /** Sends a call that may take long and is safe to retry. */
   #wait(command: CommandName, args: readonly Buffer[], signal: AbortSignal): Promise<Answered> {
     const answered = this.#caller(this.name, command, args).catch((error: unknown) => {
-      // In a cluster another node goes on.
+      // In an embedded cluster, the retry goes to another node.
       if (isCode(error, 'CLOSED') && !signal.aborted) return this.#caller(this.name, command, args);
       throw error;
     });

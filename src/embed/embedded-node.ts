@@ -1,5 +1,6 @@
 /**
- * A node inside an application: runs on a worker thread of its own; calls are sent to it in batches, one message a turn.
+ * A node inside an application: runs on a worker thread of its own; calls are sent to it in batches, one message per loop
+ * iteration.
  *
  * States: starting → started (its servers are open) → ready (every group has a leader, and the node has caught up) → ended. It
  * ends when it is told to stop, when it has left its cluster, when a client sends SHUTDOWN, when it fails, or when its thread dies.
@@ -46,10 +47,10 @@ import type { TemporaryDirectory } from './temporary-directory.js';
 
 /** A node that is told to stop hands leadership over and closes its files, which takes far less time than this. */
 const STOP_TIMEOUT_MS = 30_000;
-/** Its timers accept any duration, but Node.js timers at most 24 days. */
+/** `RealClock` timers accept any duration, while Node.js timers are limited to 24 days. */
 const CLOCK = new RealClock();
 
-/** The used part of a worker thread; tests have their own implementation. */
+/** The subset of a worker thread's interface that is used here. Tests supply their own implementation. */
 export interface NodeThread {
   postMessage(message: ToWorker, transfer?: readonly ArrayBuffer[]): void;
   on(event: 'message', listener: (message: FromWorker) => void): unknown;
@@ -107,7 +108,7 @@ export class EmbeddedNode implements Messaging, BucketCreator {
   /** The number of calls of `ready` and `leave` that wait without a time limit. */
   #unlimitedWaits = 0;
   #stopping = false;
-  /** Why there will be no more answers. */
+  /** Why the node will not respond any more. */
   #failure: QuoinError | undefined;
   /** The thread has reported its end, so it has released its directory. */
   #saidGoodbye = false;
@@ -154,7 +155,7 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     return this.#failure === undefined && !this.#stopping;
   }
 
-  /** Why `ready()` or `leave()` has not resolved, as text for people. Undefined: nothing is in the way. */
+  /** A human-readable reason why `ready()` or `leave()` has not resolved, or undefined if nothing blocks them. */
   get waitingFor(): string | undefined {
     return this.running ? this.#wait.reason : undefined;
   }
@@ -274,7 +275,7 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     }
   }
 
-  /** Without a logger and a time limit, a wait that does not end would leave the application without any hint. */
+  /** Emits a warning if the wait lasts long. Without a logger or a time limit, the application would otherwise get no hint. */
   async #warnWhile(waiting: Promise<void>): Promise<void> {
     this.#unlimitedWaits++;
     this.#warnOfWait();

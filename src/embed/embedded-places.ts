@@ -1,4 +1,7 @@
-/** Where the handles of embedded nodes publish and subscribe: at the first node that runs, with the login that each node leaves in its directory. */
+/**
+ * Opens the pub/sub connection for the handles of embedded nodes: to the first running node, with the credentials that each node
+ * stores in its directory.
+ */
 import { readFileSync } from 'node:fs';
 import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../api/access/local-login.js';
 import { splitAddress } from '../base/address.js';
@@ -9,14 +12,14 @@ import { type MessageListener, RespClient } from '../client/resp-client.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
 import type { EmbeddedNode } from './embedded-node.js';
 
-/** For a connection, and for each answer. */
+/** The timeout for connecting, and for each reply. */
 const SILENCE_MS = 4000;
 
 export class EmbeddedPlaces implements ChannelPlaces {
   readonly #nodes: readonly Pick<EmbeddedNode, 'running' | 'dataDir'>[];
   readonly #security: NodeConfiguration['security'];
 
-  /** `security`: of the nodes, which all have the same. */
+  /** `security` is the security configuration that all the nodes share. */
   constructor(
     nodes: readonly Pick<EmbeddedNode, 'running' | 'dataDir'>[],
     security: NodeConfiguration['security'],
@@ -47,7 +50,7 @@ export class EmbeddedPlaces implements ChannelPlaces {
     }
   }
 
-  /** The certificate need not contain the address that this machine uses, so it is not checked. Nodes may ask for one in return. */
+  /** The node's certificate need not contain the local address, so it is not verified. Nodes may require a client certificate. */
   #tls() {
     const files = this.#security?.tls;
     const own = files && { cert: readFileSync(files.cert), key: readFileSync(files.key) };

@@ -27,7 +27,7 @@ import { explainNotLeft, explainNotReady } from './wait-reasons.js';
 import { workerLogger } from './worker-logger.js';
 
 const POLL_MS = 20;
-/** Elections and the start of other nodes usually take less time than this. */
+/** A wait counts as lasting after this time. Elections and the start of other nodes usually take less. */
 const LASTING_MS = 10_000;
 /** An ephemeral node that stops waits this long for its removal. After that the cluster removes it by itself. */
 const EPHEMERAL_LEAVE_MS = 2000;
@@ -62,7 +62,7 @@ export class NodeRunner {
   #requestStop: () => void = () => {};
   #isStopRequested = false;
   #isLeaveRequested = false;
-  /** There is no node while it starts or stops. */
+  /** Undefined while the node is starting or stopping. */
   #node: Node | undefined;
   /** During a rejoin this is still the host of the stopped node, which rejects calls with a retriable error. */
   #host: CallHost | undefined;
@@ -147,7 +147,7 @@ export class NodeRunner {
     if (failure === undefined && this.#isEphemeral) await leaveQuickly(served);
     this.#stopPolling();
     await served.stop();
-    // Answers to requests that the stop has ended are sent before the last message.
+    // Send the responses to requests that the stop has ended before the final message.
     host.flush();
     if (failure !== undefined) throw failure;
   }
@@ -211,7 +211,7 @@ export class NodeRunner {
     this.#post({ kind: 'waiting', reason, isLasting: this.#wait.isLasting });
   }
 
-  /** Works on the next bucket of the options, and returns that as a reason to wait. Returns undefined when none is left. */
+  /** Starts creating the next configured bucket, and returns that as the reason to wait. Returns undefined when none is left. */
   #createWantedBucket(node: Node): string | undefined {
     const [first] = this.#wantedBuckets;
     if (first === undefined) return undefined;

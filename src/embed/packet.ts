@@ -21,7 +21,7 @@ import type { Failure } from './protocol.js';
 /** Parts of at least this size are sent as buffers of their own. */
 const ATTACHED_BYTES = 32 * 1024;
 
-/** Stands for the bucket's own r or w. */
+/** The value of r or w that selects the bucket's default. */
 const AS_THE_BUCKET = 0;
 
 const NULL = 0;
@@ -30,26 +30,35 @@ const PART = 2;
 const LIST = 3;
 const ERROR = 4;
 
-/** Stands for a command: waits for changes (prefix, position or nothing, milliseconds). */
+/** Pseudo-command that waits for changes. Arguments: prefix, position (may be empty), milliseconds to wait. */
 export const WATCH = 'watch';
-/** Stands for a command: waits for keys that have changed, for near caches (position or nothing, milliseconds). */
+/** Pseudo-command that waits for changed keys, for near caches. Arguments: position (may be empty), milliseconds to wait. */
 export const CHANGED = 'changed';
 
-/** Stands for a command: takes or renews a place in the queue of a lock (name, token or 0, milliseconds of its lease, milliseconds to wait). */
+/**
+ * Pseudo-command that joins the wait queue of a lock or renews an entry. Arguments: name, token or 0, lease in milliseconds,
+ * milliseconds to wait.
+ */
 export const TAKE_PLACE = 'take-place';
-/** Stands for a command: leaves that place (name, token). */
+/** Pseudo-command that leaves the wait queue of a lock. Arguments: name, token. */
 export const LEAVE_PLACE = 'leave-place';
-/** Stands for another command, which is carried out only while a token holds its lock (token, name of the command, its arguments). */
+/**
+ * Pseudo-command that runs another command only while a fencing token holds its lock. Arguments: token, command name, the
+ * command's arguments.
+ */
 export const FENCED = 'fenced';
-/** Stand for a command that reads a collection, and for one that changes it (name of the command, its arguments). */
+/** Pseudo-commands that read and that change a collection. Arguments: command name, the command's arguments. */
 export const READ_COLLECTION = 'read-collection';
 export const WRITE_COLLECTION = 'write-collection';
-/** Stands for a command: waits until a blocking one would get something (milliseconds, name of that command, its arguments). */
+/**
+ * Pseudo-command that waits until a blocking command would get something. Arguments: milliseconds to wait, command name, the
+ * command's arguments.
+ */
 export const AWAIT_TURN = 'await-turn';
-/** Stands for a command: an increment that gives a new key a time to live (key, increment, milliseconds). */
+/** Pseudo-command for an increment that gives a new key a time to live. Arguments: key, increment, milliseconds. */
 export const INCREMENT_WITH_TTL = 'increment-with-ttl';
 
-/** What a bucket handle asks for, commands of the store and those that stand for one; a call has their index in this list. */
+/** The store commands and pseudo-commands that a bucket handle sends. A call encodes its command as the index in this list. */
 export const COMMANDS = [
   ...(['quoin.get', 'quoin.put', 'quoin.delete', 'quoin.list', 'quoin.range', 'quoin.exec'] as const),
   ...(['exists', 'getdel', 'incrby', 'persist', 'pexpire'] as const),
@@ -58,7 +67,10 @@ export const COMMANDS = [
 ];
 export type CommandName = (typeof COMMANDS)[number];
 
-/** A place in a queue whose client does not know of it ends by itself. */
+/**
+ * Commands whose loss leaves no unknown outcome. The lock commands count as reads, because a queue entry that its client does not
+ * know of expires by itself.
+ */
 const READS: ReadonlySet<CommandName> = new Set([
   ...(['quoin.get', 'quoin.list', 'quoin.range', 'exists'] as const),
   ...([WATCH, TAKE_PLACE, LEAVE_PLACE, CHANGED, READ_COLLECTION, AWAIT_TURN] as const),
@@ -78,7 +90,7 @@ export interface Call {
   readonly bucket: string;
   readonly command: CommandName;
   readonly args: readonly Buffer[];
-  /** Quorums for this call; undefined: the bucket's own. */
+  /** Quorums for this call, or undefined for the bucket's defaults. */
   readonly quorum?: QuorumChoice | undefined;
 }
 
@@ -143,7 +155,7 @@ class PacketReader {
     return Buffer.from(attachment.buffer, attachment.byteOffset, attachment.byteLength);
   }
 
-  /** Bytes that may be kept. */
+  /** Returns a part that is safe to keep: a small one is copied, so that it does not retain the frame. */
   keptPart(): Buffer {
     const part = this.part();
     return part.length < ATTACHED_BYTES ? Buffer.from(part) : part;

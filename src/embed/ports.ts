@@ -11,7 +11,7 @@ const LOWEST_PORT = 10_000;
 const HIGHEST_PORT = 29_999;
 const ATTEMPTS = 1000;
 
-/** Is this port of 127.0.0.1 unused at this moment? */
+/** Returns whether this port of 127.0.0.1 is currently unused. */
 export function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -20,7 +20,7 @@ export function isFree(port: number): Promise<boolean> {
   });
 }
 
-/** Different ports that are unused at this moment. */
+/** Returns distinct ports that are currently unused. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports = new Set<number>();
   for (let attempt = 0; attempt < ATTEMPTS && ports.size < count; attempt++) {

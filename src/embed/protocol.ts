@@ -1,6 +1,6 @@
 /**
  * The messages between the application's thread and the node's: packets of calls in one direction, packets of answers in the
- * other (see `packet.ts`), one of each a turn, and a few messages about the node's state.
+ * other (see `packet.ts`), one of each per loop iteration, and a few messages about the node's state.
  */
 import type { ErrorCode } from '../base/errors.js';
 import type { LogFields } from '../base/logger.js';

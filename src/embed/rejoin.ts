@@ -31,7 +31,7 @@ export function toPeerAddress({ advertise, listen }: NodeConfiguration): string 
  */
 function moveAside(disk: RealDisk, directory: string): string | undefined {
   if (!existsSync(directory)) return undefined;
-  // A symbolic link must go on leading to the same volume.
+  // Resolve symbolic links, so that a link still leads to the same volume afterwards.
   const path = realpathSync(directory);
   const aside = `${path}.removed`;
   try {
@@ -53,7 +53,7 @@ export function prepareRejoin(
 ): NodeConfiguration | undefined {
   const { node, storage, cluster } = configuration;
   const disk = new RealDisk();
-  // `cluster.join` is empty on a node that began alone, and its nodes may have left too.
+  // `cluster.join` is empty on a node that started alone, and the nodes that it lists may have left too.
   const members = new KnownMap(disk, node.dataDir).stored()?.newest.nodes ?? [];
   const others = members.filter(({ id }) => id !== node.id && !isEphemeralId(id));
   const contacts = new Set([...cluster.join, ...others.map(({ grpc }) => grpc)]);

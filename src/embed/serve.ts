@@ -1,5 +1,5 @@
 /**
- * Assembles a running node: the real outside world, the node, its servers. All programs that run a real node start here: `quoin
+ * Assembles a running node: the real environment, the node, its servers. All programs that run a real node start here: `quoin
  * start` and the embedding API's worker thread.
  */
 
@@ -45,7 +45,7 @@ export interface ServedNode {
   readonly addresses: NodeAddresses;
   /** Resolves with the reason when the node has failed, or with undefined when a client sent SHUTDOWN. */
   readonly ended: Promise<Error | undefined>;
-  /** Reads the certificate files again. Undefined: the node does not speak TLS. */
+  /** Reloads the certificate files. Undefined if the node does not use TLS. */
   readonly reloadCertificates: (() => void) | undefined;
   stop(): Promise<void>;
 }
@@ -61,7 +61,7 @@ function withinOpenFiles(limits: NodeConfiguration['limits'], logger: Logger): N
   return { ...limits, maxConnections: room };
 }
 
-/** Undefined: the node's connections are not encrypted. */
+/** Returns undefined if the node's connections are not encrypted. */
 function tlsOf({ security, cluster, node }: NodeConfiguration, logger: Logger): NodeTls | undefined {
   if (security?.tls === undefined) return undefined;
   const hasPeers = cluster.join.length > 0;
@@ -73,7 +73,7 @@ function tlsOf({ security, cluster, node }: NodeConfiguration, logger: Logger): 
   });
 }
 
-/** Users are known with the cluster map: `report` is called once when it is there. */
+/** Users are stored in the cluster map, so `report` is called once, when the map is first known. */
 function onceMapIsKnown(node: Node, report: (users: ClusterMap['users']) => void): void {
   let isKnown = false;
   node.watchTicks(() => {
@@ -99,7 +99,7 @@ async function createNodeWithRoom(
           { directory: configuration.node.dataDir, error: error.message },
           'the disk is full: the node starts as soon as there is room',
         );
-      // The node's clock would let the process end during the wait.
+      // The timers of the node's clock do not keep the process alive, so use a plain one.
       await new Promise((resolve) => setTimeout(resolve, waitMs));
     }
   }
@@ -107,7 +107,7 @@ async function createNodeWithRoom(
 
 export interface ServeOptions
   extends Pick<NodeDependencies, 'acceptsCopy' | 'skippedCommands' | 'createdBuckets'> {
-  /** On a full disk: wait instead of rejecting with DISK_FULL. For programs that only run the node. */
+  /** Whether to wait on a full disk instead of rejecting with DISK_FULL. Meant for programs that only run the node. */
   readonly waitsForRoom?: boolean;
 }
 

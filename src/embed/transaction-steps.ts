@@ -42,7 +42,7 @@ export function stepsIn(args: readonly Buffer[]): TransactionStep[] {
   return steps;
 }
 
-/** The arguments of `quoin.exec`. `token`: of a lock that must be held. */
+/** Encodes the arguments of `quoin.exec`. `token` is the fencing token of a lock that must be held. */
 export function transactionOf(
   steps: readonly TransactionStep[],
   bucket: BucketDescription,

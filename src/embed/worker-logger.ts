@@ -7,7 +7,7 @@ const METHODS: readonly LogMethod[] = ['trace', 'debug', 'info', 'warn', 'error'
 
 export type LogSink = (level: LogMethod, fields: LogFields, message: string) => void;
 
-/** Passes lines from `lowest` on to `sink`; a field that cannot be sent between threads is converted to text. */
+/** Passes lines of level `lowest` and above to `sink`. A field that cannot be sent between threads is converted to text. */
 export function workerLogger(lowest: LogLevel, sink: LogSink): Logger {
   const from = lowest === 'silent' ? METHODS.length : METHODS.indexOf(lowest);
   const method = (level: LogMethod) => {

@@ -5,8 +5,8 @@
  * Invariants:
  * - heartbeats are sent on time whether earlier ones were answered or not, so that a coordinator that has died or hangs leaves
  *   the rotation after BEAT_MS * 2 + BEAT_TIMEOUT_MS, which is below a second;
- * - at most BEAT_TIMEOUT_MS / BEAT_MS + 1 heartbeats to one coordinator wait for an answer at a time, and at most one question to
- *   the cluster.
+ * - at most BEAT_TIMEOUT_MS / BEAT_MS + 1 heartbeats to one coordinator wait for an answer at a time, and at most one request for
+ *   the cluster map.
  */
 import type { Clock, Timer } from '../env/env.js';
 import type { Coordinator, HeartbeatOutcome, Rotation } from './rotation.js';

@@ -1,12 +1,12 @@
 /**
- * Decides which coordinators receive requests, and hands them out in turn.
+ * Decides which coordinators receive requests, and hands them out round-robin.
  *
  * Invariants:
  * - a coordinator is not handed out before its first answer, nor after its latest heartbeats failed;
  * - while one coordinator is ready, those that still wait for leaders or for their data are not handed out, because they serve
  *   only some of the keys, or serve them late. While none is ready they are better than nothing, since eventual buckets need no
  *   leader;
- * - a refused connection counts at once. Silence counts only the second time in a row, because a busy event loop may miss one
+ * - a refused connection counts at once. A timeout counts only the second time in a row, because a busy event loop may miss one
  *   heartbeat.
  */
 
@@ -50,7 +50,7 @@ export class Rotation {
   #members = new Map<string, Member>();
   #turn = 0;
 
-  /** Replaces the coordinators by those of a new map. A coordinator keeps its state unless its addresses have changed. */
+  /** Replaces the coordinators by those of a new map. A coordinator keeps its state unless its HTTP address has changed. */
   setCoordinators(coordinators: readonly Coordinator[], nowMs: number): void {
     const members = new Map<string, Member>();
     for (const coordinator of coordinators) {
@@ -85,7 +85,7 @@ export class Rotation {
     return become(member, outcome === 'ready' || outcome === 'waiting' ? outcome : 'down', nowMs);
   }
 
-  /** Returns the coordinator whose turn it is, or undefined when none is healthy. */
+  /** Returns the next coordinator in round-robin order, or undefined when none is healthy. */
   next(): Coordinator | undefined {
     const members = [...this.#members.values()];
     const best = members.some(({ state }) => state === 'ready') ? 'ready' : 'waiting';

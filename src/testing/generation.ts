@@ -1,7 +1,7 @@
 /**
- * All that a test holds of its store between two resets: the handles on the nodes, the clock, and the calls in flight.
+ * The state of a test store between two resets: the handles on the nodes, the clock, and the calls in flight.
  *
- * Invariant: after `end` no call of this generation reaches a node, so work that an earlier test has left behind cannot change the
+ * Invariant: after `end`, no call of this generation reaches a node, so work left behind by an earlier test cannot change the
  * data of a later one.
  */
 import { QuoinError } from '../base/errors.js';
@@ -17,7 +17,7 @@ import { MovableClock } from './movable-clock.js';
 import type { TestPorts } from './protocol.js';
 import type { TestThread } from './test-thread.js';
 
-/** An application that makes calls without a pause never settles. */
+/** Bounds `#settle`, because an application that makes calls continuously never settles. */
 const MAX_SETTLING_ROUNDS = 100;
 
 async function connectSubscriber(port: number, listener: MessageListener): Promise<RespClient> {
@@ -67,7 +67,7 @@ export class Generation {
     return [...this.nodes.values()].filter(({ id, running }) => running && !this.isolated.has(id));
   }
 
-  /** Without an id: the first node that runs and is not isolated. Throws CLOSED when there is none. */
+  /** Returns the node with this id or, without an id, the first running node that is not isolated. Throws CLOSED if there is none. */
   node(id?: string): EmbeddedNode {
     this.ended.throwIfAborted();
     const node = id === undefined ? this.#connected[0] : this.nodes.get(id);

@@ -18,7 +18,7 @@ import { NodeProcess } from './node-process.js';
 
 /** Detects a hang: nodes in memory need a second or two at most. */
 const READY_TIMEOUT_MS = 60_000;
-/** Under constant load the nodes are never idle. */
+/** Bounds the wait for idle nodes, since under constant load they never are. */
 const MAX_IDLE_CHECKS = 1000;
 
 interface Machine {
@@ -54,7 +54,7 @@ export class NodeSet {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Without an id: the first node that runs and is not isolated. */
+  /** Returns the process of this node or, without an id, of the first running node that is not isolated. */
   find(id?: string): NodeProcess | undefined {
     return id === undefined ? this.#connected[0] : this.#machines.get(id)?.process;
   }
@@ -147,7 +147,7 @@ export class NodeSet {
     machine.process = await NodeProcess.start({ configuration, time, network, disk, store, post, onEnd });
   }
 
-  /** Undefined while the connected nodes do not agree on a leader among themselves. */
+  /** Returns undefined while the connected nodes do not agree on a leader that is one of them. */
   #findLeader(): string | undefined {
     const connected = this.#connected;
     const [leader, ...others] = connected.map(({ node }) => {
@@ -158,7 +158,7 @@ export class NodeSet {
     return isAgreed && connected.some(({ node }) => node.id === leader) ? leader : undefined;
   }
 
-  /** Resolves when the connected nodes answer requests, and at once when they are too few for that. */
+  /** Resolves when the connected nodes serve requests, or immediately if they are not a majority. */
   async #untilReady(condition = (_: NodeProcess): boolean => true): Promise<void> {
     const deadlineMs = performance.now() + READY_TIMEOUT_MS;
     const isReady = (): boolean =>

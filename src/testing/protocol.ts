@@ -7,7 +7,7 @@ export interface TestStart {
   /** The function that the test has called, for error messages. */
   readonly origin: string;
   readonly ids: readonly string[];
-  /** Not yet checked: the thread has the schema. */
+  /** The unvalidated bucket options. The worker thread validates them, since it has the schema. */
   readonly buckets: unknown;
   readonly preset: 'redis' | undefined;
   readonly logLevel: LogLevel;

@@ -10,7 +10,7 @@ import type { NodeProcess } from './node-process.js';
 const LINE_FEED = 10;
 
 export class RedisRelay {
-  /** Undefined: the client has connected to the port that leads to any node. */
+  /** Undefined if the client connected to the port that leads to any node. */
   readonly nodeId: string | undefined;
   readonly #socket: Socket;
   #stream: Duplex | undefined;
@@ -75,7 +75,10 @@ export class RedisRelay {
     this.#socket.destroy();
   }
 
-  /** Subscriptions, tracked keys and open transactions end with the old node, and the client must learn of that. */
+  /**
+   * Returns whether the session can move to a new node. Subscriptions, tracked keys and open transactions end with the old node,
+   * so such a client must be disconnected to learn of that.
+   */
   #isPortable({ isSubscriber, tracking, transaction }: ClientSession): boolean {
     const hasState = isSubscriber || tracking !== undefined || transaction !== undefined;
     return !hasState && !this.#isMidRequest && this.drain();

@@ -51,7 +51,7 @@ export class TestBucket extends EmbeddedBucket {
     return this.#bound.elect(name, work, options);
   }
 
-  /** The loop ends without an error, which would fail whichever test runs next. */
+  /** A reset ends the loop without an error, since an error would fail whichever test runs next. */
   override watch(options?: WatchOptions): Changes {
     const changes = this.#bound.watch(options);
     onAbort(this.#current().ended, () => void changes.return?.());

@@ -33,7 +33,7 @@ export class RunningTestCluster implements TestCluster {
   };
   readonly #thread: TestThread;
   readonly #ports: TestPorts;
-  /** By the node through which the handles go. */
+  /** The near caches, keyed by the id of the node that the handles use. */
   readonly #nearCaches = new Map<string | undefined, NearCaches>();
   #generation: Generation;
   #previous: Promise<unknown> = Promise.resolve();
@@ -56,7 +56,7 @@ export class RunningTestCluster implements TestCluster {
 
   async createBucket(policy: BucketOptions, { signal }: CallOptions = {}): Promise<Bucket> {
     const plain = toPolicyJson(policy);
-    // A node that is killed would never answer, so no fault takes effect in between.
+    // A killed node would never respond, so this is serialized with the injected faults.
     const creating = this.#inOrder(async () => {
       signal?.throwIfAborted();
       await this.#thread.order({ kind: 'create-bucket', node: this.#generation.node().id, policy: plain });

@@ -153,7 +153,7 @@ export class TestHost {
     this.#nodes = fresh;
     for (const relay of this.#relays) relay.attach(fresh.find(relay.nodeId));
     old.killAll();
-    // The reply to the test leaves first. A failure is reported by the next reset.
+    // Defer the start, so that the reply to the test is sent first. A failure is reported by the next reset.
     this.#spare = nextIteration().then(() => this.#startNodes());
     this.#spare.catch(() => undefined);
   }

@@ -13,7 +13,7 @@ import { startWorker } from '../embed/start-worker.js';
 import { defaultConfiguration } from '../server/configuration/types.js';
 import type { FromTestWorker, Order, OrderResult, TestStart, ToTestWorker } from './protocol.js';
 
-/** One node's share of the thread. */
+/** The `NodeThread` of one node, multiplexed over the shared worker thread. */
 class NodeChannel extends EventEmitter implements NodeThread {
   readonly postMessage: NodeThread['postMessage'];
 

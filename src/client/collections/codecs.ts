@@ -5,13 +5,13 @@ import { jsonOf, valueInJson } from '../json-text.js';
 import type { StandardSchema } from '../standard-schema.js';
 import { bytesIn, textIn } from './command.js';
 
-/** `encode` takes the value before it returns, so the caller may change it afterwards. */
+/** `encode` captures the value before it returns, so the caller may modify it afterwards. */
 export interface Codec<Value, Input> {
   encode(value: Input): Buffer | Promise<Buffer>;
   decode(reply: PlainReply | undefined): Value | Promise<Value>;
 }
 
-/** Text or bytes. The members of sets are nothing else, since they are equal when their bytes are. */
+/** A codec for text or bytes. Set members support only these, since members are compared by their bytes. */
 export interface PlainCodec<Value> extends Codec<Value, Bytes> {
   decode(reply: PlainReply | undefined): Value;
 }

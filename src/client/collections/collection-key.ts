@@ -7,10 +7,10 @@ import type { PageOptions, TakeOptions } from './types.js';
 import { NEVER, pauseAfter } from './waiting.js';
 import { checkOptions, waitOf } from './words.js';
 
-/** Bytes that do not change any more, or text. A value that a schema still checks is a Promise. */
+/** A command argument: bytes that are no longer modified, or text. A value that a schema is still validating is a Promise. */
 export type Word = Buffer | string | Promise<Buffer>;
 
-/** A command with all words behind its name. */
+/** A command name with all its arguments. */
 interface Wording {
   readonly name: string;
   readonly words: readonly (Buffer | string)[];
@@ -39,7 +39,7 @@ export class CollectionKey {
     this.bytes = ownBytes(key);
   }
 
-  /** `words`: those behind the key, as for the next two methods. */
+  /** `words` are the arguments after the key, here and in the next two methods. */
   read(name: string, words: readonly Word[], options: CallOptions | undefined): Promise<PlainReply> {
     return this.run({ name, isWrite: false }, [this.bytes, ...words], options);
   }
@@ -53,20 +53,20 @@ export class CollectionKey {
     return this.run({ name, isWrite: true }, [this.bytes, ...words], options);
   }
 
-  /** A write that answers with a count. Without words nothing is sent, and the count is 0. */
+  /** Runs a write that returns a count. If `words` is empty, nothing is sent and the count is 0. */
   async writeMany(name: string, words: readonly Word[], options: ChangeOptions | undefined): Promise<number> {
     options?.signal?.throwIfAborted();
     return words.length === 0 ? 0 : integerIn(await this.write(name, words, options));
   }
 
-  /** `words`: all behind the name. */
+  /** `words` are all arguments after the command name, including the key. */
   async run(
     command: Omit<CollectionCommand, 'key' | 'args'>,
     words: readonly Word[],
     options: ChangeOptions | undefined,
   ): Promise<PlainReply> {
     const ready = isReady(words) ? words : await Promise.all(words.map(async (word) => await word));
-    // A loop has checked its options before its first page.
+    // Bulky commands fetch pages for iterators, which check their options before the first page.
     if (command.isBulky !== true) checkOptions(command.name, options);
     return await this.#bucket.runCommand({ ...command, key: this.bytes, args: argsOf(ready) }, options);
   }
@@ -76,7 +76,7 @@ export class CollectionKey {
     return this.take({ name, words: [this.bytes] }, { name: `B${name}`, words: [this.bytes, '0'] }, options);
   }
 
-  /** Runs `taking` until it gets something or `waitMs` is over. In between it waits for the turn of `blocking`. */
+  /** Runs `taking` until it returns something or `waitMs` has passed. Between attempts it waits until `blocking` would be woken. */
   async take(taking: Wording, blocking: Wording, options: TakeOptions | undefined): Promise<PlainReply> {
     const command = { name: taking.name, isWrite: true };
     const waitMs = waitOf(options);
@@ -84,13 +84,13 @@ export class CollectionKey {
     const untilMs = this.#bucket.clock.monotonicMs() + waitMs;
     for (;;) {
       options?.signal?.throwIfAborted();
-      // Without the signal: an element that is taken must reach the application, also when it is shutting down.
+      // The signal is not passed on: a removed element must reach the application, even while it is shutting down.
       const reply = await this.run(command, taking.words, { ...options, signal: undefined });
       if (!isNothing(reply) || !(await this.awaitTurn(blocking, untilMs, options?.signal))) return reply;
     }
   }
 
-  /** False: the monotonic time `untilMs` has come. True: there may be something. */
+  /** Waits until the blocking command may get something and returns true, or returns false at the monotonic time `untilMs`. */
   async awaitTurn({ name, words }: Wording, untilMs: number, signal = NEVER): Promise<boolean> {
     for (;;) {
       signal.throwIfAborted();
@@ -104,7 +104,10 @@ export class CollectionKey {
     }
   }
 
-  /** `counting`: the command that counts the elements. It runs first, so that a key of another type is refused and stays. */
+  /**
+   * `counting` is the command that counts the elements. It runs first, so that a key of another type is rejected instead of
+   * deleted.
+   */
   async clear(counting: string, options: ChangeOptions | undefined): Promise<void> {
     const token = tokenOf(options);
     await this.read(counting, [], options);

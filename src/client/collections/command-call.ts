@@ -10,7 +10,7 @@ import { RespError, type RespValue } from '../resp-reader.js';
 import { STAMP_WORDS, type WriteStamp } from '../write-sessions.js';
 import type { CollectionCommand, CommandWords } from './command.js';
 
-/** What a word takes besides its bytes, so that a command of very many empty words counts as large, too. */
+/** The overhead counted per argument, so that a command with very many empty arguments also counts as large. */
 const WORD_BYTES = 8;
 
 export function replyOfResp(value: RespValue): PlainReply {
@@ -81,7 +81,7 @@ export class CollectionCommandCall extends KeyCall<PlainReply> {
   }
 
   resultOfAnswer(answer: HttpAnswer, url: string): PlainReply {
-    // It does not stand for a missing key here: the node is too old to have the route.
+    // Here a 404 does not mean a missing key: the node is too old to have this route.
     if (answer.status === 404) throw errorIn(answer, url);
     return replyOfJson(jsonObjectOf(answer.body)?.reply);
   }

@@ -1,4 +1,7 @@
-/** What the typed handles need of a bucket: one of Redis's commands on a key. Each way to the nodes carries it, and knows nothing of the handles. */
+/**
+ * The interface between typed handles and a bucket: running a Redis command on a key. Every transport implements it without
+ * knowing about the handles.
+ */
 import type { PlainReply } from '../../base/plain-reply.js';
 import type { Bucket, ChangeOptions } from '../bucket.js';
 import { unexpectedAnswer } from '../call.js';
@@ -7,7 +10,7 @@ import type { ApplicationClock } from '../timers.js';
 export interface CommandWords {
   /** In capitals, as traces show it. */
   readonly name: string;
-  /** The words after the name, the key among them. They do not change any more. */
+  /** The arguments after the name, including the key. They are no longer modified. */
   readonly args: readonly Buffer[];
 }
 
@@ -20,9 +23,12 @@ export interface CollectionCommand extends CommandWords {
 
 export interface CommandRunner extends Pick<Bucket, 'delete'> {
   readonly clock: ApplicationClock;
-  /** A token counts for writes alone. */
+  /** The fencing token in `options` applies only to writes. */
   runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply>;
-  /** Waits until a blocking command would get something, without running it. False: `waitMs` is over, or the longest time of one request. */
+  /**
+   * Waits until a blocking command would get something, without running it. Returns false after `waitMs`, or after the longest
+   * time that one request may wait.
+   */
   awaitTurn(command: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean>;
 }
 
@@ -40,7 +46,7 @@ export function integerIn(reply: PlainReply | undefined): number {
   throw unexpectedAnswer('something else in place of a number');
 }
 
-/** A number that comes as text. */
+/** Parses a number that is sent as text. */
 export function floatIn(reply: PlainReply | undefined): number {
   return Number(textIn(reply).replace('inf', 'Infinity'));
 }
@@ -52,7 +58,7 @@ export function itemsIn(reply: PlainReply | undefined): readonly PlainReply[] {
   throw unexpectedAnswer('something else in place of a list');
 }
 
-/** A flat list, two items at a time. */
+/** Splits a flat list into pairs. */
 export function pairsIn(reply: PlainReply | undefined): (readonly [Buffer, Buffer])[] {
   const items = itemsIn(reply);
   const pairs: (readonly [Buffer, Buffer])[] = [];

@@ -17,7 +17,7 @@ import type {
 import { arrayOf, FIRST_ID, idWord, integerWord } from './words.js';
 
 const XGROUP = { name: 'XGROUP', isWrite: true } as const;
-/** Redis's text, which has no code of its own. */
+/** Redis's message for this error, which has no error code of its own. */
 const GROUP_EXISTS = 'Consumer Group name already exists';
 
 export class BucketConsumerGroup<Value> implements ConsumerGroup<Value> {

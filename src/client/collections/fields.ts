@@ -16,12 +16,12 @@ function isObject<Input>(fields: Fields<Input>): fields is Readonly<Record<strin
 
 export function fieldWords<Input>(fields: Fields<Input>, codec: Codec<unknown, Input>): Word[] {
   const pairs = isObject(fields) ? Object.entries(fields) : pairsOf(fields);
-  // All fields are checked before a value is encoded, whose Promise would else be left without a handler.
+  // Validate all fields before encoding any value. Otherwise a throw would leave an encoding Promise without a handler.
   const names = pairs.map(([field]) => ownBytes(field));
   return pairs.flatMap(([, value], index) => [names[index]!, codec.encode(value)]);
 }
 
-/** `reply`: fields and values in turn. */
+/** `reply` is a flat list of alternating fields and values. */
 export async function objectIn<Value>(
   reply: PlainReply | undefined,
   codec: Codec<Value, never>,
@@ -31,7 +31,7 @@ export async function objectIn<Value>(
   return Object.fromEntries(entries);
 }
 
-/** `reply`: an id and its fields. */
+/** `reply` is an entry id followed by the list of its fields. */
 export async function entryIn<Value>(
   reply: PlainReply,
   codec: Codec<Value, never>,

@@ -10,7 +10,7 @@ import { type Fields, fieldWords, objectIn } from './fields.js';
 import type { HashHandle, PageOptions } from './types.js';
 import { arrayOf } from './words.js';
 
-/** What HPEXPIRE and HPERSIST answer for a field that is not there. */
+/** The reply of HPEXPIRE and HPERSIST for a missing field. */
 const NO_FIELD = -2;
 
 export class BucketHash<Value, Input> implements HashHandle<Value, Input> {

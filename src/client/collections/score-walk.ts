@@ -1,6 +1,7 @@
 /**
- * Reads a sorted set in order, page by page. ZRANGE has no cursor: a page begins at a score, behind a number of members with that score. That number
- * is wrong when such members come or go, so each page begins with a member that was seen before. When it does not, the walk steps back.
+ * Reads a sorted set in order, page by page. ZRANGE has no cursor: a page starts at a score, plus an offset among the members
+ * with that score. The offset becomes wrong when such members are added or removed, so each page should start with a member that
+ * was already seen. If it does not, the offset is reduced and the page is read again.
  *
  * Invariant: a member that keeps its score throughout is returned once.
  */
@@ -14,7 +15,7 @@ import { checkOptions, floatWord } from './words.js';
 
 type Scored = ScoredMember<Buffer>;
 
-/** `reply`: members and scores in turn. */
+/** `reply` is a flat list of alternating members and scores. */
 export function scoredIn(reply: PlainReply | undefined): Scored[] {
   return pairsIn(reply).map(([member, score]) => ({ member, score: floatIn(score) }));
 }
@@ -27,9 +28,9 @@ export class ScoreWalk {
   readonly #key: CollectionKey;
   readonly #options: ScoreRange & RangeOptions;
   readonly #isReverse: boolean;
-  /** The farthest member that was returned. */
+  /** The last member that was returned. */
   #last: Scored | undefined;
-  /** Members with its score that the next page skips. */
+  /** How many members with the score of `#last` the next page skips. */
   #offset = 0;
 
   constructor(key: CollectionKey, options: ScoreRange & RangeOptions) {

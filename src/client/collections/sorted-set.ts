@@ -73,7 +73,7 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   }
 
   async deleteRange(range: ScoreRange & ChangeOptions = {}): Promise<number> {
-    // A wrong name of an option would else remove everything.
+    // Otherwise a misspelled option would remove all members.
     if (range.min === undefined && range.max === undefined)
       throw new QuoinError('WRONG_ARGUMENTS', 'the range needs min or max; clear() removes all members');
     return integerIn(await this.#key.write('ZREMRANGEBYSCORE', scoreWords(range), range));

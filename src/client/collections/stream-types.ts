@@ -1,42 +1,45 @@
-/** Streams as an application holds them; `types.ts` says what all handles share. */
+/** The application's types for streams. `types.ts` describes what all collection handles share. */
 import type { Bytes, CallOptions, ChangeOptions } from '../inputs.js';
 import type { StandardSchema } from '../standard-schema.js';
 import type { CollectionHandle, PageOptions, RangeOptions, TakeOptions } from './types.js';
 
 export interface StreamEntry<Value = string> {
-  /** Milliseconds since 1970 and a number within the millisecond, as in `1798222800000-0`. Where an id is asked for, the milliseconds alone will do. */
+  /**
+   * Milliseconds since 1970 and a sequence number within the millisecond, as in `1798222800000-0`. Arguments that take an id also
+   * accept the milliseconds alone.
+   */
   readonly id: string;
   readonly fields: Record<string, Value>;
 }
 
 export interface AddOptions extends ChangeOptions {
-  /** Greater than all ids before. Default: the cluster's time. */
+  /** Must be greater than all earlier ids. Default: the cluster's time. */
   readonly id?: string;
   /** Removes the oldest entries, so that no more than this many stay. */
   readonly maxLength?: number;
 }
 
-/** One of the two is needed. */
+/** Exactly one of the two options is required. */
 export interface TrimOptions extends ChangeOptions {
-  /** How many of the newest entries stay. */
+  /** How many of the newest entries to keep. */
   readonly maxLength?: number;
-  /** The first id that stays. */
+  /** The lowest id to keep. */
   readonly minId?: string;
 }
 
 export interface IdRange {
-  /** The first id. Default: the beginning. */
+  /** The inclusive start of the range. Default: the first entry. */
   readonly from?: string;
-  /** The id before which the entries end. Default: they go to the last one. */
+  /** The exclusive end of the range. Default: the range extends to the last entry. */
   readonly to?: string;
 }
 
 export interface FollowOptions extends PageOptions {
-  /** The id behind which the entries begin. Default: they begin with the first one. */
+  /** Start after this id. Default: start with the first entry. */
   readonly after?: string;
 }
 
-/** Entries in the order in which they were added. Its loops see once each entry that is there throughout. */
+/** Entries in the order in which they were added. An iteration yields each entry that exists throughout exactly once. */
 export interface StreamHandle<Value = string, Input = Value>
   extends CollectionHandle,
     AsyncIterable<StreamEntry<Value>> {
@@ -50,14 +53,14 @@ export interface StreamHandle<Value = string, Input = Value>
   get(id: string, options?: CallOptions): Promise<Record<string, Value> | undefined>;
   /** The id of the newest entry; `0-0` when there is none. */
   lastId(options?: CallOptions): Promise<string>;
-  /** True when there was such an entry. */
+  /** Returns whether the entry existed. */
   delete(id: string, options?: ChangeOptions): Promise<boolean>;
-  /** Returns how many entries there were. */
+  /** Returns the number of entries removed. */
   deleteMany(ids: Iterable<string>, options?: ChangeOptions): Promise<number>;
   /** Removes the oldest entries, and returns how many. */
   trim(options: TrimOptions): Promise<number>;
   entries(options?: IdRange & RangeOptions): AsyncIterable<StreamEntry<Value>>;
-  /** The present entries, then each new one, until the loop ends or the signal is aborted. It goes on when nodes fail. */
+  /** Yields the existing entries, then each new one, until the loop ends or the signal is aborted. It survives node failures. */
   follow(options?: FollowOptions): AsyncIterable<StreamEntry<Value>>;
   group(name: Bytes): ConsumerGroup<Value>;
   /** The same stream with bytes as the values of fields. */
@@ -68,27 +71,27 @@ export interface StreamHandle<Value = string, Input = Value>
 }
 
 export interface CreateGroupOptions extends ChangeOptions {
-  /** The id behind which the group begins. Default: it gets all entries. */
+  /** The group starts after this id. Default: it gets all entries. */
   readonly after?: string;
 }
 
 export interface GroupReadOptions extends TakeOptions {
-  /** Greatest number of entries. Default: 1. */
+  /** Maximum number of entries. Default: 1. */
   readonly limit?: number;
 }
 
 export interface ClaimOptions extends ChangeOptions {
   /** How long an entry must have been pending, in milliseconds. */
   readonly minIdleMs: number;
-  /** Greatest number of entries. Default: 1. */
+  /** Maximum number of entries. Default: 1. */
   readonly limit?: number;
 }
 
 /** Consumers that share the entries of a stream. An entry goes to one of them, and is *pending* until it is acknowledged. */
 export interface ConsumerGroup<Value = string> {
-  /** Also creates the stream. False when the group is there already. */
+  /** Creates the group, and the stream if it is missing. Returns false if the group already exists. */
   create(options?: CreateGroupOptions): Promise<boolean>;
-  /** Entries that no consumer of the group has had; none when there are none. */
+  /** Returns entries not yet delivered to any consumer of the group, or an empty array if there are none. */
   read(consumer: Bytes, options?: GroupReadOptions): Promise<StreamEntry<Value>[]>;
   /** True when the entry was pending. */
   acknowledge(id: string, options?: ChangeOptions): Promise<boolean>;
@@ -97,6 +100,6 @@ export interface ConsumerGroup<Value = string> {
   /** Takes over entries that have been pending for long, because their consumer has failed. */
   claim(consumer: Bytes, options: ClaimOptions): Promise<StreamEntry<Value>[]>;
   pendingCount(options?: CallOptions): Promise<number>;
-  /** Removes the group; the entries stay. False when there was no such group. */
+  /** Removes the group but keeps the entries. Returns whether the group existed. */
   destroy(options?: ChangeOptions): Promise<boolean>;
 }

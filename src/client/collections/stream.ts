@@ -116,7 +116,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
     }
   }
 
-  /** Empty after a failure that may pass. */
+  /** Returns an empty page after a transient failure. */
   async #pageAfter(id: string, pageSize: number, options: FollowOptions): Promise<readonly PlainReply[]> {
     try {
       return itemsIn(await this.#key.readBulk('XRANGE', [`(${id}`, '+', 'COUNT', String(pageSize)], options));

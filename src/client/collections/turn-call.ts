@@ -5,7 +5,7 @@ import { errorIn, jsonObjectOf } from '../problem.js';
 import type { CommandWords } from './command.js';
 import { postOf } from './command-call.js';
 
-/** A node that is this much late with its answer is given up for another. */
+/** If a node has not responded this long after the wait has ended, the call is retried on another node. */
 const GRACE_MS = 1000;
 
 export class TurnCall extends HttpCall<boolean> {

@@ -1,8 +1,10 @@
 /**
- * The collections of a bucket as an application holds them (`docs/collections.md`). A handle names a key and keeps nothing: a collection begins with
- * its first element, and a key that is not there reads as an empty one. Each method is one atomic command, except for loops, which read page by page.
+ * The application's handles on the collections of a bucket (`docs/collections.md`). A handle only names a key and holds no state:
+ * a collection is created by its first element, and a missing key reads as an empty collection. Each method is one atomic
+ * command, except for iterators, which read page by page.
  *
- * `Value` is what is read, `Input` what is written. Both are text, unless `bytes()` or `json()` has made the handle.
+ * `Value` is the type that is read, `Input` the type that is written. Both are text, unless the handle comes from `bytes()` or
+ * `json()`.
  */
 import type { Bytes, CallOptions, ChangeOptions } from '../inputs.js';
 import type { StandardSchema } from '../standard-schema.js';
@@ -14,8 +16,8 @@ export interface PageOptions extends CallOptions {
 
 export interface TakeOptions extends ChangeOptions {
   /**
-   * How long to wait for an element when there is none, in milliseconds; `Infinity`: until the signal is aborted. Default: not at all. With it the
-   * signal ends only the waiting, so an element that is being taken is still returned.
+   * How long to wait for an element if there is none, in milliseconds; `Infinity` waits until the signal is aborted. Default: no
+   * waiting. With this option the signal aborts only the waiting, so an element that is already being removed is still returned.
    */
   readonly waitMs?: number;
 }
@@ -25,7 +27,10 @@ export interface CollectionHandle {
   clear(options?: ChangeOptions): Promise<void>;
 }
 
-/** Fields with values, as in a `Map`. Its loops have no particular order; they see once each field that is there throughout. */
+/**
+ * Fields with values, as in a `Map`. An iteration has no particular order, and yields each field that exists throughout exactly
+ * once.
+ */
 export interface HashHandle<Value = string, Input = Value>
   extends CollectionHandle,
     AsyncIterable<[field: string, value: Value]> {
@@ -41,17 +46,17 @@ export interface HashHandle<Value = string, Input = Value>
     entries: Readonly<Record<string, Input>> | Iterable<readonly [field: Bytes, value: Input]>,
     options?: ChangeOptions,
   ): Promise<number>;
-  /** True when the field was absent, and is written. */
+  /** Writes the field only if it is absent. Returns whether it was written. */
   setIfAbsent(field: Bytes, value: Input, options?: ChangeOptions): Promise<boolean>;
   /** Adds a whole number, 1 by default, and returns the sum. A missing field counts as 0. */
   increment(field: Bytes, by?: number, options?: ChangeOptions): Promise<number>;
-  /** Gives one field a time to live, in milliseconds; 0: it never expires. True when there is such a field. */
+  /** Sets the time to live of one field in milliseconds; 0 means that it never expires. Returns whether the field exists. */
   touch(field: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean>;
-  /** True when there was such a field. */
+  /** Returns whether the field existed. */
   delete(field: Bytes, options?: ChangeOptions): Promise<boolean>;
-  /** Returns how many fields there were. */
+  /** Returns the number of fields removed. */
   deleteMany(fields: Iterable<Bytes>, options?: ChangeOptions): Promise<number>;
-  /** All fields at one moment, in one reply. */
+  /** Returns all fields, read atomically in one reply. */
   toObject(options?: CallOptions): Promise<Record<string, Value>>;
   keys(options?: PageOptions): AsyncIterable<string>;
   values(options?: PageOptions): AsyncIterable<Value>;
@@ -63,7 +68,10 @@ export interface HashHandle<Value = string, Input = Value>
   json<Written, Read>(schema: StandardSchema<Written, Read>): HashHandle<Read, Written>;
 }
 
-/** Values in a row, as in an `Array`. A negative index counts from the end. Its loops go by index, so they skip or repeat values when others are removed or added before them. */
+/**
+ * A sequence of values, as in an `Array`. A negative index counts from the end. An iteration goes by index, so it skips or
+ * repeats values when earlier ones are removed or added.
+ */
 export interface ListHandle<Value = string, Input = Value> extends CollectionHandle, AsyncIterable<Value> {
   length(options?: CallOptions): Promise<number>;
   /** Adds a value at the end. Returns the new length, as the next three methods do. */
@@ -71,7 +79,7 @@ export interface ListHandle<Value = string, Input = Value> extends CollectionHan
   pushMany(values: Iterable<Input>, options?: ChangeOptions): Promise<number>;
   /** Adds a value at the beginning. */
   unshift(value: Input, options?: ChangeOptions): Promise<number>;
-  /** The list then begins with these values, in their order. */
+  /** Adds values at the beginning, keeping their order. */
   unshiftMany(values: Iterable<Input>, options?: ChangeOptions): Promise<number>;
   /** Removes the last value and returns it. */
   pop(options?: TakeOptions): Promise<Value | undefined>;
@@ -80,7 +88,7 @@ export interface ListHandle<Value = string, Input = Value> extends CollectionHan
   at(index: number, options?: CallOptions): Promise<Value | undefined>;
   /** Replaces a value. Rejects with WRONG_ARGUMENTS when there is none at the index. */
   set(index: number, value: Input, options?: ChangeOptions): Promise<void>;
-  /** The values from `start` to before `end` at one moment, in one reply. Default: all. */
+  /** Returns the values from `start` up to but excluding `end`, read atomically in one reply. Default: all. */
   slice(start?: number, end?: number, options?: CallOptions): Promise<Value[]>;
   /** Keeps what `slice` would return, and removes the rest. */
   trim(start: number, end?: number, options?: ChangeOptions): Promise<void>;
@@ -97,7 +105,10 @@ export interface ListHandle<Value = string, Input = Value> extends CollectionHan
   json<Written, Read>(schema: StandardSchema<Written, Read>): ListHandle<Read, Written>;
 }
 
-/** Distinct members, as in a `Set`. Its loops have no particular order; they see once each member that is there throughout. */
+/**
+ * Distinct members, as in a `Set`. An iteration has no particular order, and yields each member that exists throughout exactly
+ * once.
+ */
 export interface SetHandle<Value = string, Input = Value> extends CollectionHandle, AsyncIterable<Value> {
   size(options?: CallOptions): Promise<number>;
   has(member: Input, options?: CallOptions): Promise<boolean>;
@@ -105,13 +116,13 @@ export interface SetHandle<Value = string, Input = Value> extends CollectionHand
   add(member: Input, options?: ChangeOptions): Promise<boolean>;
   /** Returns how many members are new. */
   addMany(members: Iterable<Input>, options?: ChangeOptions): Promise<number>;
-  /** True when there was such a member. */
+  /** Returns whether the member existed. */
   delete(member: Input, options?: ChangeOptions): Promise<boolean>;
-  /** Returns how many members there were. */
+  /** Returns the number of members removed. */
   deleteMany(members: Iterable<Input>, options?: ChangeOptions): Promise<number>;
   /** Removes a member that is chosen at random, and returns it. */
   pop(options?: ChangeOptions): Promise<Value | undefined>;
-  /** All members at one moment, in one reply. */
+  /** Returns all members, read atomically in one reply. */
   toArray(options?: CallOptions): Promise<Value[]>;
   values(options?: PageOptions): AsyncIterable<Value>;
   /** The same set with bytes as members. */
@@ -137,13 +148,13 @@ export interface OrderOptions extends CallOptions {
 }
 
 export interface RangeOptions extends OrderOptions, PageOptions {
-  /** Greatest number of results. Default: all. */
+  /** Maximum number of results. Default: all. */
   readonly limit?: number;
 }
 
 /**
- * Distinct members in the order of their scores, and of their bytes where scores are equal. Its loops see once each member that keeps its score
- * throughout.
+ * Distinct members in the order of their scores, and of their bytes where scores are equal. An iteration yields each member that
+ * keeps its score throughout exactly once.
  */
 export interface SortedSetHandle<Value = string, Input = Value>
   extends CollectionHandle,
@@ -162,9 +173,9 @@ export interface SortedSetHandle<Value = string, Input = Value>
   ): Promise<number>;
   /** Adds a number to a score, 1 by default, and returns the sum. A missing member counts as 0. */
   increment(member: Input, by?: number, options?: ChangeOptions): Promise<number>;
-  /** True when there was such a member. */
+  /** Returns whether the member existed. */
   delete(member: Input, options?: ChangeOptions): Promise<boolean>;
-  /** Returns how many members there were. */
+  /** Returns the number of members removed. */
   deleteMany(members: Iterable<Input>, options?: ChangeOptions): Promise<number>;
   /** Removes the members with a score in the range, which needs `min` or `max`. Returns how many there were. */
   deleteRange(range: ScoreRange & ChangeOptions): Promise<number>;
@@ -174,7 +185,10 @@ export interface SortedSetHandle<Value = string, Input = Value>
   pop(options?: TakeOptions): Promise<ScoredMember<Value> | undefined>;
   /** Removes the member with the lowest score and returns it. */
   shift(options?: TakeOptions): Promise<ScoredMember<Value> | undefined>;
-  /** The members from rank `start` to before `end` at one moment, in one reply. A negative rank counts from the end. Default: all. */
+  /**
+   * Returns the members from rank `start` up to but excluding `end`, read atomically in one reply. A negative rank counts from
+   * the end. Default: all.
+   */
   slice(start?: number, end?: number, options?: OrderOptions): Promise<ScoredMember<Value>[]>;
   /** The members with a score in the range. */
   entries(options?: ScoreRange & RangeOptions): AsyncIterable<ScoredMember<Value>>;

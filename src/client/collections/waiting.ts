@@ -1,11 +1,11 @@
-/** What the methods that wait share: they go on through failures that may pass. */
+/** Helpers for the blocking methods, which keep retrying through transient failures. */
 import { QuoinError } from '../../base/errors.js';
 import { pause } from '../signals.js';
 
 const PAUSE_MS = 100;
 export const NEVER: AbortSignal = new AbortController().signal;
 
-/** Throws the signal's reason, or a failure that will not pass. After any other it pauses, since some node will answer again. */
+/** Throws the signal's reason, or the error if it is not retriable. Otherwise pauses before the caller retries. */
 export async function pauseAfter(error: unknown, signal = NEVER): Promise<void> {
   signal.throwIfAborted();
   if (!(error instanceof QuoinError) || !error.retriable) throw error;

@@ -1,4 +1,7 @@
-/** The arguments of typed handles as words of commands. Each function throws WRONG_ARGUMENTS. */
+/**
+ * Validates the arguments of typed handles and converts them to command arguments. The functions throw WRONG_ARGUMENTS for
+ * invalid input.
+ */
 import { QuoinError } from '../../base/errors.js';
 import { KnownOptions } from '../known-options.js';
 import type { AddOptions, ClaimOptions, FollowOptions, IdRange, TrimOptions } from './stream-types.js';
@@ -6,7 +9,7 @@ import type { RangeOptions, ScoreRange, TakeOptions } from './types.js';
 
 type StreamOptions = AddOptions & TrimOptions & IdRange & FollowOptions & ClaimOptions;
 
-/** Before the ids of all entries. */
+/** An id that sorts before the ids of all entries. */
 export const FIRST_ID = '0-0';
 const ID = /^\d{1,20}(-\d{1,20})?$/;
 
@@ -35,7 +38,7 @@ const OF_POP = [...OF_CALL, 'waitMs'];
 const OF_SCORES = [...OF_CALL, 'min', 'max'];
 const OF_PAGES = [...OF_CALL, 'pageSize'];
 
-/** The options of each loop, and of the methods that run each command. Any other method has `OF_CALL`. */
+/** The valid options by kind of iterator, or by the command that a method runs. All other methods accept `OF_CALL`. */
 const METHOD_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   'a loop over a hash, list or set': OF_PAGES,
   'a loop over a sorted set': [...OF_PAGES, 'min', 'max', 'reverse', 'limit'],
@@ -57,7 +60,10 @@ const METHOD_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   XAUTOCLAIM: [...OF_CALL, 'minIdleMs', 'limit'],
 };
 
-/** Warns of options that the method ignores. Refuses a further value in the place of the options, as in `list.push('a', 'b')`, which would be dropped in silence. */
+/**
+ * Warns about options that the method ignores. Throws if an extra value is passed in place of the options, as in `list.push('a',
+ * 'b')`, which would otherwise be dropped silently.
+ */
 export function checkOptions(method: string, options: unknown): void {
   if (options === undefined || options === null) return;
   if (typeof options !== 'object' || Symbol.iterator in options)
@@ -68,14 +74,17 @@ export function checkOptions(method: string, options: unknown): void {
   OPTIONS.checkFor(method, METHOD_OPTIONS[method] ?? OF_CALL, options);
 }
 
-/** The argument of a method for many elements. A text is iterable, too, but hardly meant as its letters. */
+/**
+ * Converts the argument of a multi-element method to an array. A string is iterable too, but is rejected, since the caller hardly
+ * means its characters.
+ */
 export function arrayOf<Item>(items: Iterable<Item>): Item[] {
   if (typeof items === 'object' && items !== null && Symbol.iterator in items && !ArrayBuffer.isView(items))
     return [...items];
   throw new QuoinError('WRONG_ARGUMENTS', 'several elements must be given as an array or another iterable');
 }
 
-/** The same for pairs. */
+/** Like `arrayOf`, but also checks that each element is a pair. */
 export function pairsOf<Pair extends readonly [unknown, unknown]>(pairs: Iterable<Pair>): Pair[] {
   const all = arrayOf(pairs);
   if (all.every((pair) => Array.isArray(pair) && pair.length === 2)) return all;
@@ -92,18 +101,18 @@ export function floatWord(name: string, value: number): string {
   throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a number`);
 }
 
-/** The arguments of `Array.prototype.slice` as the first and the last index. */
+/** Converts the arguments of `Array.prototype.slice` to an inclusive first and last index. */
 export function sliceWords(
   start = 0,
   end = Number.POSITIVE_INFINITY,
 ): readonly [first: string, last: string] {
   const first = integerWord('start', start);
   if (end === Number.POSITIVE_INFINITY) return [first, '-1'];
-  // The index before 0 would be that of the last element.
+  // An `end` of 0 would become -1, which means the last element, so return an empty range instead.
   return integerWord('end', end) === '0' ? ['1', '0'] : [first, String(end - 1)];
 }
 
-/** The id of a stream's entry, with both its numbers: without the second one Redis's commands would each mean another id. */
+/** Returns a stream entry id with both its numbers, because Redis's commands complete a missing sequence number in different ways. */
 export function idWord(name: string, id: string): string {
   if (typeof id === 'string' && ID.test(id)) return id.includes('-') ? id : `${id}-0`;
   throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a text such as '1798222800000-0'`);

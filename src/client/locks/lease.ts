@@ -1,23 +1,23 @@
 /**
- * A lock that this process holds, until `end`. Its lease is renewed in the background.
+ * A lock that this process holds until `end`. Its lease is renewed in the background.
  *
  * Invariants:
- * - `signal` is aborted before the lease ends in the cluster, as long as this process runs. So the lease counts from the moment at which its renewal was
- *   sent, and the last part of it is not used: for clocks that differ, and for work that has to stop. A process that is paused learns of it too late; what it
- *   still writes is refused by its token;
+ * - as long as this process runs, `signal` is aborted before the lease expires in the cluster. The lease is therefore measured
+ *   from when its renewal was sent, and its last part is a safety margin for clock differences and for stopping the work. A
+ *   paused process notices the expiry too late; its later writes are rejected because of their fencing token;
  * - a lost lock is never held again under the same token.
  */
 import { asError, QuoinError } from '../../base/errors.js';
 import { onAbort, pause } from '../signals.js';
 import type { LockPlaces } from './lock-places.js';
 
-/** The part of a lease that is used. */
+/** The fraction of a lease during which the lock counts as held. The rest is a safety margin. */
 export const USED_SHARE = 0.8;
 const RENEWALS_PER_LEASE = 3;
-/** After a renewal without an answer. */
+/** The delay before retrying a renewal that failed. */
 const RETRY_MS = 100;
 
-/** The cluster may answer the next attempt. */
+/** Returns whether the error may be transient, so that the next attempt may succeed. */
 export function mayPass(error: unknown): boolean {
   return error instanceof QuoinError && (error.retriable || error.code === 'OUTCOME_UNKNOWN');
 }
@@ -28,14 +28,14 @@ export class Lease {
   readonly #name: Buffer;
   readonly #ttlMs: number;
   readonly #interruption = new AbortController();
-  /** Ends the renewals. */
+  /** Aborted to stop the renewals. */
   readonly #ending = new AbortController();
   readonly #forgetClosing: (() => void) | undefined;
   #cancelDeadline: (() => void) | undefined;
-  /** Why the lock is lost. */
+  /** Why the lock was lost, or undefined if it has not been lost. */
   loss: QuoinError | undefined;
 
-  /** `sentAtMs`: when the request was sent whose answer says that the lock is held. */
+  /** `sentAtMs` is the send time of the request whose response granted the lock. */
   constructor(places: LockPlaces, name: Buffer, token: number, ttlMs: number, sentAtMs: number) {
     this.#places = places;
     this.#name = name;
@@ -51,16 +51,16 @@ export class Lease {
     return this.#interruption.signal;
   }
 
-  /** The application wants the work to stop. Until it has, the lock is held. */
+  /** Asks the work to stop on the application's behalf. The lock stays held until the work has ended. */
   interrupt(reason: unknown): void {
     this.#interruption.abort(reason);
   }
 
-  /** Gives the lock back. Never rejects. */
+  /** Releases the lock. Never rejects. */
   async end(): Promise<void> {
     this.#stop();
     const leaving = this.#places.leavePlace(this.#name, this.token).catch(() => undefined);
-    // The cluster may be out of reach.
+    // Do not wait if the lock was lost, since the cluster may be unreachable.
     if (this.loss === undefined) await leaving;
   }
 
@@ -76,7 +76,7 @@ export class Lease {
     this.#interruption.abort(this.loss);
   }
 
-  /** The lease runs from this moment on. */
+  /** Restarts the lease's deadline from `sentAtMs`. */
   #renewed(sentAtMs: number): void {
     if (this.#ending.signal.aborted) return;
     this.#cancelDeadline?.();

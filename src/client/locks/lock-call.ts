@@ -1,11 +1,11 @@
-/** Requests for a place in the queue of a lock (`docs/http.md`). */
+/** Requests that join, renew or leave the wait queue of a lock (`docs/http.md`). */
 import { HttpCall, unexpectedAnswer } from '../call.js';
 import type { HttpAnswer, HttpRequest } from '../exchange.js';
 import { percentEncode, queryOf } from '../key-requests.js';
 import { jsonObjectOf } from '../problem.js';
 import type { LockPlace, PlaceWish } from './lock-places.js';
 
-/** Several nodes can be asked while a lease lasts. */
+/** Each attempt gets this fraction of the lease, so that several nodes can be tried before it expires. */
 const ATTEMPTS_PER_LEASE = 5;
 
 abstract class PlaceCall<Result> extends HttpCall<Result> {
@@ -44,7 +44,7 @@ export class TakePlaceCall extends PlaceCall<LockPlace> {
     this.#wish = wish;
   }
 
-  /** A place that exists is only renewed. */
+  /** Renewing an existing queue entry is idempotent. */
   override get isRepeatable(): boolean {
     return this.#wish.token !== 0;
   }

@@ -1,12 +1,12 @@
-/** The queue of a lock in the cluster, as a client reaches it. What it promises stands in `src/store/locks.ts`. */
+/** The client's interface to the wait queue of a lock in the cluster. Its guarantees are described in `src/store/locks.ts`. */
 import type { ApplicationClock } from '../timers.js';
 
 export interface PlaceWish {
-  /** 0: a new place, at the end of the queue. */
+  /** The token of the queue entry to renew, or 0 to add a new entry at the end of the queue. */
   readonly token: number;
-  /** How long the place is kept. */
+  /** How long the queue entry is kept without a renewal. */
   readonly ttlMs: number;
-  /** How long the answer may wait for the lock. */
+  /** How long the node may wait for the lock before it responds. */
   readonly waitMs: number;
 }
 
@@ -16,10 +16,10 @@ export interface LockPlace {
 }
 
 export interface LockPlaces {
-  /** Rejects with LOCK_LOST when the token has lost its place. */
+  /** Joins the queue or renews an entry. Rejects with LOCK_LOST if the token is no longer in the queue. */
   takePlace(name: Buffer, wish: PlaceWish, signal: AbortSignal): Promise<LockPlace>;
   leavePlace(name: Buffer, token: number): Promise<void>;
-  /** Aborted when the client is closed; undefined: that shows when a place is renewed. */
+  /** Aborted when the client is closed. If it is undefined, the next renewal detects the closing. */
   readonly closing: AbortSignal | undefined;
   readonly clock: ApplicationClock;
 }

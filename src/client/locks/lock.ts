@@ -1,4 +1,4 @@
-/** `Bucket.lock` and `Bucket.elect`: waiting for a lock, and work that holds it. */
+/** Implements `Bucket.lock` and `Bucket.elect`: waits for a lock, and runs work while holding it. */
 import { QuoinError } from '../../base/errors.js';
 import { type Bytes, ownBytes } from '../bucket.js';
 import { onAbort, pause, unlessAborted } from '../signals.js';
@@ -12,9 +12,9 @@ import {
   lockChoiceOf,
 } from './options.js';
 
-/** A request that waits for the lock also renews the place in the queue. */
+/** Wait requests per lease. Each one also renews the queue entry. */
 const WAITS_PER_LEASE = 3;
-/** While the cluster does not answer. */
+/** The delay between retries while the cluster does not respond. */
 const PAUSE_MS = 100;
 
 const NEVER = new AbortController().signal;
@@ -30,7 +30,7 @@ class Waiting {
   readonly #name: Buffer;
   readonly #choice: LockChoice;
   readonly #untilMs: number;
-  /** 0: it has no place in the queue. */
+  /** The token of this waiter's queue entry, or 0 if it has none. */
   #token = 0;
 
   constructor(places: LockPlaces, name: Buffer, choice: LockChoice) {
@@ -66,7 +66,7 @@ class Waiting {
     }
   }
 
-  /** Undefined: it has lost its place, and begins again at the end of the queue. */
+  /** Joins the queue or renews the entry. Returns undefined if the entry was lost; the waiter then rejoins at the end of the queue. */
   async #ask(): Promise<LockPlace | undefined> {
     const { signal, ttlMs } = this.#choice;
     const token = this.#token;
@@ -83,7 +83,10 @@ class Waiting {
     }
   }
 
-  /** The answer comes at once, so that the place is known and can be given back, also when the application has stopped waiting. */
+  /**
+   * Joins the queue without waiting for the lock, so that the token is known and the entry can be removed even if the application
+   * aborts.
+   */
   async #join(): Promise<LockPlace> {
     const { signal, ttlMs } = this.#choice;
     const joining = this.#places.takePlace(this.#name, { token: 0, ttlMs, waitMs: 0 }, NEVER);

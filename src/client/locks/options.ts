@@ -1,29 +1,29 @@
-/** What locks, elections and jobs are given, and what their work gets. */
+/** The options of locks, elections and jobs, and the arguments that their callbacks receive. */
 import { QuoinError } from '../../base/errors.js';
 import { KnownOptions } from '../known-options.js';
 
 const DEFAULT_TTL_MS = 10_000;
-/** A shorter lease would be lost in any moment in which a process or a node is busy. */
+/** A shorter lease would be lost whenever a process or a node is briefly busy. */
 const SHORTEST_TTL_MS = 1000;
 const LONGEST_TTL_MS = 3_600_000;
 
-/** What work under a lock gets. */
+/** The argument of a callback that runs under a lock. */
 export interface HeldLock {
-  /** Aborted when the lock is lost, before others can have it: stop what needs the lock. */
+  /** Aborted when the lock is lost, before others can acquire it. Stop any work that needs the lock. */
   readonly signal: AbortSignal;
   /**
-   * Greater than that of each earlier holder. Writes of the bucket with `{ token }` are refused once the lock has passed on; other systems can keep the greatest
-   * token that they have seen, and refuse lower ones.
+   * The fencing token, greater than that of every earlier holder. Writes to the bucket with `{ token }` are rejected once the
+   * lock has passed on. Other systems can remember the highest token that they have seen and reject lower ones.
    */
   readonly token: number;
 }
 
 export interface ElectionOptions {
-  /** Ends the call: it no longer waits, and `signal` of the work is aborted. */
+  /** Aborts the call: it stops waiting, and the `signal` passed to the work is aborted. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * After what time the lock passes on when its holder cannot be reached any more, in milliseconds, from 1000 to 3600000. Default: 10000. When the holder's
-   * process ends, the next one does not wait for that.
+   * The lease in milliseconds, from 1000 to 3600000: the lock passes on when its holder has been unreachable for this long.
+   * Default: 10000. If the holder's process exits, the lock passes on without this delay.
    */
   readonly ttlMs?: number | undefined;
 }
@@ -33,30 +33,30 @@ export interface LockOptions extends ElectionOptions {
   readonly waitMs?: number | undefined;
 }
 
-/** What a job gets. */
+/** The argument of a job's callback. */
 export interface JobRun extends HeldLock {
-  /** When the job should run, which may have been a while ago. */
+  /** The scheduled time of this run, which may be a while ago. */
   readonly time: Date;
 }
 
 export interface JobOptions extends ElectionOptions {
-  /** Of the expression, such as `Europe/Berlin`. Default: UTC, which is the same in all processes. */
+  /** The time zone of the cron expression, such as `Europe/Berlin`. Default: UTC, which is the same in all processes. */
   readonly timeZone?: string;
   /**
-   * What happens when the process dies that runs the job, or is paused: with `at-least-once`, another one runs it again; with `at-most-once`, none does.
-   * Default: `at-least-once`.
+   * What happens when the process running the job dies or is paused: with `at-least-once`, another one runs it again; with
+   * `at-most-once`, none does. Default: `at-least-once`.
    */
   readonly runs?: 'at-least-once' | 'at-most-once';
-  /** A time that was missed by more than this, in milliseconds, is left out. Default: the latest time is never too late. */
+  /** A run that is late by more than this many milliseconds is skipped. Default: the latest missed run always happens. */
   readonly maxDelayMs?: number;
-  /** Gets what the job throws. Default: a warning of the process. */
+  /** Receives errors that the job throws. Default: they are emitted as process warnings. */
   readonly onError?: (error: unknown) => void;
 }
 
 export interface ScheduledJob {
-  /** When the job runs next; undefined: never again. */
+  /** When the job runs next, or undefined if it never runs again. */
   readonly next: Date | undefined;
-  /** Runs the job no more in this process. Aborts the signal of one that runs, and resolves when it has ended. */
+  /** Stops scheduling the job in this process. Aborts the signal of a run in progress, and resolves when that run has ended. */
   stop(): Promise<void>;
 }
 

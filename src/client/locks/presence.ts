@@ -1,15 +1,15 @@
 /**
- * Shows a node that this process lives, so that its locks are given back as soon as it has ended. The process does nothing for that: its system closes this
- * connection. `src/api/resp/held-locks.ts` says why that can be trusted.
+ * Keeps a connection that shows a node that this process is alive, so that its locks are released as soon as it exits: the
+ * operating system then closes the connection. `src/api/resp/held-locks.ts` explains why that can be trusted.
  *
- * Invariant: this process ends the connection only when it has no locks any more, or has told the node that they do not depend on it. So nothing here gives up a
- * connection because answers are late.
+ * Invariant: this process closes the connection only when it holds no locks, or has told the node that they do not depend on it.
+ * The connection is therefore never closed because responses are late.
  */
 import type { ChannelPlaces } from '../channel-places.js';
 import type { RespClient } from '../resp-client.js';
 import { pause } from '../signals.js';
 
-/** While no node can be reached, or all refuse. */
+/** The delay between connection attempts while all nodes are unreachable or reject them. */
 const PAUSE_MS = 200;
 
 interface Held {
@@ -27,7 +27,7 @@ export class Presence {
   #client: RespClient | undefined;
   #isKept = false;
 
-  /** `nodes`: whose connections are patient. */
+  /** The connections that `nodes` opens must not time out on late responses. */
   constructor(nodes: ChannelPlaces) {
     this.#nodes = nodes;
   }
@@ -45,18 +45,18 @@ export class Presence {
 
   forget(held: Held): void {
     if (!this.#held.delete(nameOf(held))) return;
-    // The end of the connection gives back what a closed client still had.
+    // After the client is closed, closing the connection releases whatever it still held.
     if (!this.closing.aborted) this.#send(this.#client, held, 'OFF');
     else if (this.#held.size === 0) this.#client?.close();
   }
 
-  /** The locks are given back when their work has ended. */
+  /** The connection stays open until the work under each held lock has ended and released it. */
   close(): void {
     this.#closing.abort();
     if (this.#held.size === 0) this.#client?.close();
   }
 
-  /** Makes the connection, and another one when it was lost. */
+  /** Opens the connection, and reopens it when it is lost. */
   async #keep(): Promise<void> {
     this.#isKept = true;
     while (this.#held.size > 0 && !this.closing.aborted) {
@@ -77,7 +77,7 @@ export class Presence {
   }
 
   #send(client: RespClient | undefined, { bucket, name, token }: Held, address: string): void {
-    // A node that refuses gives the lock back when its lease ends.
+    // If the node rejects this, the lock is still released when its lease expires.
     client?.command('QUOIN.HOLD', bucket, name, String(token), address).catch(() => undefined);
   }
 }

@@ -1,9 +1,10 @@
 /**
- * `Bucket.once`: a job that runs at certain times, each time in one process of all that schedule it.
+ * Implements `Bucket.once`: a scheduled job that runs in only one of the processes that schedule it.
  *
- * When a time has come, all processes wait for the lock `NAME:last`. The first one runs the job; the others find the time in the key of that name, or take
- * over when the first one has died. The key holds the latest time that is settled: by a job that has ended (at least once), or that may begin (at most once). Times
- * that were missed while no process was there are made up for by one run.
+ * When a run is due, all processes wait for the lock `NAME:last`. The first one runs the job; the others find the run's time in
+ * the key of that name, or take over if the first one has died. The key holds the latest settled time: that of a run that has
+ * finished (at least once), or that is about to start (at most once). Runs that were missed while no process was running are made
+ * up for by a single run.
  */
 import { asError, QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket.js';
@@ -15,9 +16,9 @@ import type { LockPlaces } from './lock-places.js';
 import type { HeldLock, JobOptions, JobRun, ScheduledJob } from './options.js';
 import { Times } from './times.js';
 
-/** The wall clock may be changed while the job waits for its time. */
+/** The longest sleep between checks of the wall clock, which may be adjusted while the job waits. */
 const LONGEST_PAUSE_MS = 30_000;
-/** While the cluster does not answer. */
+/** The delay between retries while the cluster does not respond. */
 const RETRY_MS = 1000;
 
 export type Job = (run: JobRun) => unknown;
@@ -110,7 +111,7 @@ export class Schedule implements ScheduledJob {
     const signal = this.#signal;
     const entry = await this.#bucket.getEntry(this.#key, { signal });
     if (entry === undefined) {
-      // The first process of all: earlier times do not count.
+      // This is the first process ever to schedule the job, so earlier times do not count.
       const nowMs = this.#nowMs;
       await this.#note('absent', nowMs);
       return nowMs;
@@ -134,14 +135,14 @@ export class Schedule implements ScheduledJob {
     return dueMs;
   }
 
-  /** False: the job was interrupted. */
+  /** Runs the job. Returns false if it was interrupted. */
   async #work({ signal, token }: HeldLock, timeMs: number): Promise<boolean> {
     try {
       await this.#job({ signal, token, time: new Date(timeMs) });
       return true;
     } catch (error) {
       if (signal.aborted) return false;
-      // It has run: running it again might fail in the same way, in one process after the other.
+      // A failed run counts as done. Otherwise it might fail the same way in one process after another.
       this.#report(error);
       return true;
     }
@@ -151,7 +152,7 @@ export class Schedule implements ScheduledJob {
     return this.#times.latestBetween(timeIn(value, this.#nowMs), this.#nowMs);
   }
 
-  /** False: another process has noted a time meanwhile. */
+  /** Records a settled time. Returns false if another process has recorded one in the meantime. */
   async #note(expected: number | 'absent', timeMs: number): Promise<boolean> {
     const value = new Date(timeMs).toISOString();
     return (await this.#bucket.compareAndSet(this.#key, expected, value, { ttlMs: 0 })) !== undefined;
@@ -162,7 +163,7 @@ export class Schedule implements ScheduledJob {
   }
 }
 
-/** A text that is not a time, which was written by hand, makes the job begin now. */
+/** Parses a settled time. A value that is not a time, such as one written by hand, counts as now. */
 function timeIn(value: Buffer, nowMs: number): number {
   const timeMs = Date.parse(value.toString('utf8'));
   return Number.isNaN(timeMs) ? nowMs : timeMs;

@@ -2,7 +2,7 @@
 import { Cron } from 'croner';
 import { asError, QuoinError } from '../../base/errors.js';
 
-/** Where the search for the latest time begins; it goes further back from there. */
+/** The initial span of the backward search for the latest time. It doubles until a time is found. */
 const FIRST_SPAN_MS = 60_000;
 
 export class Times {
@@ -12,7 +12,7 @@ export class Times {
   constructor(expression: string, timeZone: string) {
     try {
       this.#cron = new Cron(expression, { timezone: timeZone, paused: true });
-      // A wrong time zone shows only now.
+      // An invalid time zone is detected only by this call.
       this.#cron.nextRun();
     } catch (error) {
       throw new QuoinError('WRONG_ARGUMENTS', `'${expression}' in ${timeZone}: ${asError(error).message}`, {
@@ -21,12 +21,12 @@ export class Times {
     }
   }
 
-  /** In milliseconds since 1970; undefined: there is none any more. */
+  /** Returns the next time in milliseconds since 1970, or undefined if there is none. */
   nextAfter(timeMs: number): number | undefined {
     return this.#cron.nextRun(new Date(timeMs))?.getTime();
   }
 
-  /** The latest time after one and not after another; undefined: there is none. */
+  /** Returns the latest time in (`afterMs`, `untilMs`], or undefined if there is none. */
   latestBetween(afterMs: number, untilMs: number): number | undefined {
     for (let spanMs = FIRST_SPAN_MS; ; spanMs *= 2) {
       const fromMs = Math.max(afterMs, untilMs - spanMs);

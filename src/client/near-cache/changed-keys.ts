@@ -1,4 +1,4 @@
-/** The question which keys have changed, and its answer (`src/api/changed-keys.ts`). */
+/** The request for the keys that have changed, and its response (`src/api/changed-keys.ts`). */
 import { HttpCall, unexpectedAnswer } from '../call.js';
 import type { HttpAnswer, HttpRequest } from '../exchange.js';
 import { keyIn, queryOf } from '../key-requests.js';
@@ -6,17 +6,17 @@ import { jsonObjectOf } from '../problem.js';
 
 export interface ChangedKey {
   readonly key: Buffer;
-  /** Of its last change. */
+  /** The version of the key's last change. */
   readonly version: number;
 }
 
 export interface ChangedKeys {
   readonly keys: readonly ChangedKey[];
-  /** For the next question. */
+  /** The position to send with the next request. */
   readonly position: string;
-  /** The answers so far have everything that was acknowledged before the question. */
+  /** Whether the responses so far cover every write that was acknowledged before this request. */
   readonly isComplete: boolean;
-  /** Earlier changes are not known any more. */
+  /** Whether earlier changes are no longer available. */
   readonly isReset: boolean;
 }
 
@@ -28,7 +28,7 @@ function keyOf(json: unknown): ChangedKey {
 export class ChangedKeysCall extends HttpCall<ChangedKeys> {
   readonly #path: string;
 
-  /** Without a position it only finds out where the changes begin. */
+  /** Without a position, the call only returns the position from which to follow changes. */
   constructor(bucket: string, after: string | undefined, waitMs: number) {
     super();
     this.#path = `/v1/changed/${bucket}${queryOf({ after, wait: `${waitMs}ms` })}`;

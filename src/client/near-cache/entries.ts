@@ -1,19 +1,19 @@
 /**
- * The keys of a near cache, bounded in bytes. What has not been read for a while makes room: a hand goes round over all keys, drops those that were not
- * read since it last came by, and gives the others another round (the CLOCK algorithm). So a read costs one look-up.
+ * The entries of a near cache, bounded in bytes. Eviction uses the CLOCK algorithm: a hand sweeps over all keys, drops those that
+ * were not read since its last pass, and gives the others another round. A read therefore costs one lookup.
  */
 
-/** What the cluster has said of one key. */
+/** The cached state of one key. */
 export interface NearEntry {
   readonly name: string;
-  /** Undefined: there is no such key. No other part of the program has these bytes. */
+  /** Undefined if the key does not exist. The buffer is not shared with any other part of the program. */
   readonly value: Buffer | undefined;
-  /** 0: there is no such key. */
+  /** 0 if the key does not exist. */
   readonly version: number;
   readonly expiresAt: Date | undefined;
-  /** The same by the clock of `performance.now`; infinite: never. */
+  /** `expiresAt` on the clock of `performance.now`, or infinity if the key never expires. */
   readonly expiresAtMs: number;
-  /** It has been read since the hand last came by. */
+  /** Whether the entry has been read since the hand last passed it. */
   isUsed: boolean;
 }
 
@@ -28,7 +28,7 @@ export class NearEntries {
   sizeBytes = 0;
   readonly #maxBytes: number;
   readonly #entries = new Map<string, NearEntry>();
-  /** It goes on where it was, whatever is added or deleted. */
+  /** The CLOCK hand. A `Map` iterator keeps its position when entries are added or deleted. */
   #hand = this.#entries.values();
 
   constructor(maxBytes: number) {

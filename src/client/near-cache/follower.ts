@@ -1,38 +1,41 @@
 /**
- * Asks the cluster again and again which keys have changed, as long as the cache is used. A question waits at a node for changes, but not for long: each
- * answer confirms the cache again, as of the moment at which the question was sent.
+ * Long-polls the cluster for changed keys while the cache is in use. Each request waits at a node only briefly, because each
+ * response revalidates the cache as of the time when its request was sent.
  *
- * It keeps no process alive.
+ * It does not keep the process alive.
  */
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
 import type { ChangedKeys } from './changed-keys.js';
 import type { NearCache } from './near-cache.js';
 
-/** Waits for changes behind a position; without one it only finds out where they begin. Rejects with `QuoinError`. */
+/** Waits for changes after a position. Without a position it only returns where to start. Rejects with `QuoinError`. */
 export type AskChangedKeys = (after: string | undefined, waitMs: number) => Promise<ChangedKeys>;
 
-/** Of the time for which an answer is good: the next one must have come before that is over, from another node if need be. */
+/**
+ * The fraction of `maxStalenessMs` that one request waits. The next response must arrive before the cache goes stale, from
+ * another node if necessary.
+ */
 const WAIT_SHARE = 1 / 3;
-/** Proxies on the way may end silent connections after half a minute. */
+/** The longest duration of one long poll. Proxies may close idle connections after half a minute. */
 const LONGEST_WAIT_MS = 10_000;
-/** A cache that was not asked for this long is emptied, and not followed any more. */
+/** A cache that has not been used for this long is emptied, and polling stops. */
 const IDLE_MS = 60_000;
 const PAUSE_MS = 100;
-/** After that the first read goes to the cluster all the same, and its answer is not kept. */
+/** How long the first read waits for polling to start. After that it goes to the cluster anyway, and its result is not cached. */
 const LONGEST_BEGINNING_MS = 1000;
 
 function pause(): Promise<void> {
   return new Promise((resolve) => {
-    // A number in browsers.
+    // In browsers, `setTimeout` returns a number.
     const timer: { readonly unref?: () => unknown } | number = setTimeout(resolve, PAUSE_MS);
     if (typeof timer === 'object') timer.unref?.();
   });
 }
 
-/** `over`: the next read begins again. */
+/** `over` stops polling until the next read restarts it. */
 type Outcome = 'answered' | 'failed' | 'over';
 
-/** Then there can be no cache, and the application is told. */
+/** Errors that make a near cache impossible. They are reported to the application. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set(['NOT_SUPPORTED', 'NOT_PERMITTED']);
 
 export class NearCacheFollower {
@@ -52,7 +55,7 @@ export class NearCacheFollower {
     this.#ask = ask;
   }
 
-  /** Called with each read that the cluster has to answer. The first one waits until the changes are followed, so that its answer can be kept. */
+  /** Called on each cache miss. The first one waits until polling has started, so that its result can be cached. */
   async follow(): Promise<void> {
     if (!this.#isRunning) void this.#run();
     if (!this.#hasBegun) await this.#begin();
@@ -61,7 +64,7 @@ export class NearCacheFollower {
 
   async #begin(): Promise<void> {
     let timer: ReturnType<typeof setTimeout> | undefined;
-    // It also keeps the process alive, which the question does not.
+    // This timer also keeps the process alive, which the background request does not.
     const late = new Promise((resolve) => {
       timer = setTimeout(resolve, LONGEST_BEGINNING_MS);
     });
@@ -97,7 +100,7 @@ export class NearCacheFollower {
     }
   }
 
-  /** A cache that gives no answers at present is not made to wait. */
+  /** How long the next request may wait for changes: 0 while the cache is too stale to serve reads. */
   get #waitMs(): number {
     if (this.#position === undefined || this.#cache.stalenessMs >= this.#maxStalenessMs) return 0;
     return Math.min(LONGEST_WAIT_MS, Math.floor(this.#maxStalenessMs * WAIT_SHARE));
@@ -106,7 +109,7 @@ export class NearCacheFollower {
   #failed(cause: QuoinError): Outcome {
     const { code, message, remedy } = cause;
     const isRefused = REFUSALS.has(code);
-    // Another node may answer soon. If none does, the cache is silent when its time is over.
+    // Another node may respond soon. If none does, the cache stops serving reads once it is too stale.
     if (!isRefused && code !== 'CLOSED') return 'failed';
     if (isRefused)
       this.#refusal = new QuoinError(code, `there can be no near cache: ${message}`, { cause, remedy });

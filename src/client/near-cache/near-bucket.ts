@@ -66,7 +66,7 @@ export class NearBucket extends BucketMethods {
     return this.#source.name;
   }
 
-  /** Not `async`: an answer from memory costs one Promise. */
+  /** Not `async`, so that a cache hit costs only one Promise. */
   get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
     const found = this.#find(key, options);
     return found === undefined ? this.#read(key, options) : Promise.resolve(ownValueOf(found));
@@ -77,7 +77,7 @@ export class NearBucket extends BucketMethods {
     return found === undefined ? super.getText(key, options) : Promise.resolve(found.value?.toString('utf8'));
   }
 
-  /** For the usual call; all others are checked first. */
+  /** The fast path for a string key without options. All other calls are validated first. */
   #find(key: Bytes, options: ReadOptions | undefined): NearEntry | undefined {
     if (options !== undefined || typeof key !== 'string') return undefined;
     return this.#cache.find(nameOf(key), this.#maxStalenessMs);
@@ -90,7 +90,7 @@ export class NearBucket extends BucketMethods {
   async getEntry(key: Bytes, options: ReadOptions = {}): Promise<Entry | undefined> {
     checkOptions('get', options);
     const { r, signal } = options;
-    // The node refuses it, and says why.
+    // Pass the call on, so that the node rejects `r` and explains why.
     if (r !== undefined) return await this.#source.getEntry(key, options);
     signal?.throwIfAborted();
     const name = nameOf(key);
@@ -154,7 +154,7 @@ export class NearBucket extends BucketMethods {
     return await this.#cache.write([nameOf(key)], work);
   }
 
-  /** Transactions read from the cluster: what is old in the cache would only make them fail. */
+  /** Transactions read from the cluster, because stale cached values would only make them fail. */
   override async transaction<Result>(
     work: (tx: Transaction) => Promise<Result>,
     options: ChangeOptions = {},

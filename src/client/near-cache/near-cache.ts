@@ -1,12 +1,15 @@
 /**
- * What an application has read of one bucket, as long as it is known to be right. All handles of one client on the bucket that have a near cache share it.
+ * Caches what an application has read from one bucket, as long as it is known to be current. All of a client's handles on the
+ * bucket that use a near cache share it.
  *
- * The cluster says which keys have changed (`follower.ts`), and thereby that all others have not. A value can be on its way to the cache when the news
- * comes that it has changed, so each key that is being read is known: such a value goes to the application alone. The same goes for the keys that the
- * application itself is writing: until the outcome of a write is known, they are read from the cluster.
+ * The cluster reports which keys have changed (`follower.ts`), and so confirms that all others have not. An invalidation can
+ * arrive while a read of the key is still in flight, so reads in flight are tracked: an outdated result is returned to the
+ * application but not cached. Likewise, keys that the application itself is writing are read from the cluster until the write's
+ * outcome is known.
  *
  * Invariants:
- * - no answer lacks a write that was acknowledged longer ago than the caller allows, nor any earlier write through this cache;
+ * - no result misses a write that was acknowledged longer ago than the caller's staleness bound, or any earlier write made
+ *   through this cache;
  * - a key never goes back from a newer version to an older one.
  */
 import { QuoinError } from '../../base/errors.js';
@@ -15,35 +18,38 @@ import type { Entry } from '../bucket.js';
 import type { ChangedKeys } from './changed-keys.js';
 import { NearEntries, type NearEntry } from './entries.js';
 
-/** Nodes give up a request long before. What a write does that takes even longer is seen like those of other clients. */
+/**
+ * How long a key is not cached after a write with an unknown outcome. Nodes abandon a request much sooner; a write that is
+ * applied even later is noticed like those of other clients.
+ */
 const DOUBT_MS = 3 * LIMITS.requestTimeoutMs;
 const NEVER = Number.POSITIVE_INFINITY;
 
 /** A read that is in flight. */
 interface Reading {
-  /** The key has changed meanwhile: what is older must not be kept. */
+  /** The lowest version that may be cached. It is raised when the key changes during the read. */
   leastVersion: number;
 }
 
 export class NearCache {
-  /** When it was last asked, by the clock of `performance.now`. */
+  /** The time of the last lookup, on the clock of `performance.now`. */
   usedAtMs = 0;
   readonly #entries: NearEntries;
-  /** Everything that was acknowledged until then has been taken into account. */
+  /** The cache reflects every write that was acknowledged before this time. */
   #rightAtMs = Number.NEGATIVE_INFINITY;
-  /** False: it is not known which keys change, so nothing can be kept. */
+  /** Whether invalidations are being received. Nothing can be cached without them. */
   #isFollowing = false;
   readonly #reading = new Map<string, Set<Reading>>();
   /** Number of writes in flight, by key. */
   readonly #writing = new Map<string, number>();
-  /** Keys whose last write may still happen, and until when; the oldest first. */
+  /** Keys whose last write may still be applied, mapped to the time when that doubt ends; oldest first. */
   readonly #doubtful = new Map<string, number>();
 
   constructor(maxBytes: number) {
     this.#entries = new NearEntries(maxBytes);
   }
 
-  /** Undefined: the cluster must be asked. */
+  /** Returns undefined on a cache miss, or if the cache is too stale. */
   find(name: string, maxStalenessMs: number): NearEntry | undefined {
     const nowMs = performance.now();
     this.usedAtMs = nowMs;
@@ -54,12 +60,12 @@ export class NearCache {
     return entry;
   }
 
-  /** How long ago the cache was certainly right. */
+  /** The time since the cache was last known to be current. */
   get stalenessMs(): number {
     return performance.now() - this.#rightAtMs;
   }
 
-  /** Asks the cluster, and keeps the answer if it may. */
+  /** Reads from the cluster, and caches the result if that is safe. */
   async read(name: string, ask: () => Promise<Entry | undefined>): Promise<Entry | undefined> {
     if (!this.#isFollowing || this.#writing.has(name) || this.#doubtful.has(name)) return await ask();
     const reading: Reading = { leastVersion: 0 };
@@ -78,10 +84,11 @@ export class NearCache {
   #keep(name: string, entry: Entry | undefined): void {
     const known = this.#entries.get(name);
     const version = entry?.version ?? 0;
-    // Two reads can be answered in another order than they were carried out.
+    // Two reads can complete in a different order than they were executed.
     if (known !== undefined && known.version > version && version > 0) return;
     if (known !== undefined && (known.version === 0) !== (version === 0)) {
-      // It cannot be told whether the key was there before or after. Other reads that are in flight cannot tell either.
+      // One read found the key and the other did not, and their order is unknown. Drop the key, and invalidate the reads in
+      // flight too.
       this.#drop(name, NEVER);
       return;
     }
@@ -123,7 +130,7 @@ export class NearCache {
     this.#doubtful.set(name, performance.now() + DOUBT_MS);
   }
 
-  /** The answer to a question that was asked at this time. */
+  /** Applies the response to a changed-keys request that was sent at `askedAtMs`. */
   take({ keys, isComplete, isReset }: ChangedKeys, askedAtMs: number): void {
     if (isReset) {
       this.clear();
@@ -155,7 +162,7 @@ export class NearCache {
   }
 }
 
-/** Not part of a larger buffer, which it would keep in memory. */
+/** Copies the bytes into their own allocation, so that they do not keep a larger buffer in memory. */
 function ownCopy(bytes: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length);
   bytes.copy(copy);

@@ -1,18 +1,18 @@
-/** What an application may choose for a near cache. */
+/** The options of a near cache. */
 import { QuoinError } from '../../base/errors.js';
 import { KnownOptions } from '../known-options.js';
 
 export interface NearCacheOptions {
   /**
-   * How long a write of another client may stay unseen, in milliseconds, from 100 on. When the cluster has not confirmed for so long that the cache is
-   * right, reads go to the cluster. Default: 1000.
+   * How long a write of another client may stay unseen, in milliseconds; at least 100. If the cluster has not confirmed the cache
+   * for this long, reads go to the cluster. Default: 1000.
    */
   readonly maxStalenessMs?: number;
-  /** Memory for keys and values; those that are read least make room. Default: 64 MiB. */
+  /** Memory for keys and values. Keys that have not been read recently are evicted first. Default: 64 MiB. */
   readonly maxBytes?: number;
 }
 
-/** For one handle on a bucket. */
+/** The options of one bucket handle. */
 export interface HandleOptions {
   /** Answers reads from this process's memory while nothing has changed. Linearizable buckets only. Default: each read asks the cluster. */
   readonly nearCache?: NearCacheOptions | undefined;
@@ -32,7 +32,7 @@ function checked(name: keyof NearCacheOptions, value: number, least: number): nu
   throw new QuoinError('WRONG_ARGUMENTS', `nearCache: ${name} must be a whole number from ${least} on`);
 }
 
-/** Undefined: the handle has no near cache. Throws WRONG_ARGUMENTS. */
+/** Returns undefined if the handle has no near cache. Throws WRONG_ARGUMENTS. */
 export function nearCacheOf(options: HandleOptions | undefined): NearCacheSettings | undefined {
   HANDLE_OPTIONS.check(options);
   const chosen = options?.nearCache;

@@ -17,7 +17,7 @@ export class ProcessClock implements Clock {
     this.#time = time;
   }
 
-  /** True when no deferred callback waits. Frames between nodes are such callbacks too. */
+  /** True when no deferred callback is pending. Frames between nodes are delivered by such callbacks too. */
   get isIdle(): boolean {
     return this.#deferred === 0;
   }

@@ -5,14 +5,14 @@ import type { Clock, DirectoryLock, Disk, DiskFile, DiskSpace } from '../../env/
 type Done = (error: Error | undefined) => void;
 
 interface Content {
-  /** Tells a file from an earlier one with the same path. */
+  /** Distinguishes a file from an earlier one with the same path. */
   readonly inode: number;
-  /** Zero from `sizeBytes` on. */
+  /** The file's content. All bytes from `sizeBytes` on are zero. */
   bytes: Buffer;
   sizeBytes: number;
 }
 
-/** What outlives a process. */
+/** The disk state that survives a killed process. */
 export class DiskImage {
   readonly files = new Map<string, Content>();
   readonly directories = new Set<string>();

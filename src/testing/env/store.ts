@@ -17,7 +17,7 @@ import type {
 } from '../../engine/types.js';
 import type { Clock } from '../../env/env.js';
 
-/** What outlives a process. */
+/** The store state that survives a killed process. */
 export class StoreImage {
   readonly tables = new Map<string, RecordTable>();
   readonly notes = new Map<string, Buffer>();
