@@ -18,8 +18,8 @@ export const CATEGORIES = [
 ] as const;
 
 /**
- * Quoin's own subcommands that concern only the connection itself. Every user has them, whatever its rules say, because clients begin with them.
- * `quoin.call` needs the right to the command that it carries instead.
+ * Quoin's own subcommands that affect only the connection itself. Every user has them, whatever its rules say, because clients
+ * send them when they connect. `quoin.call` is checked against the command that it wraps instead.
  */
 const OF_EVERY_USER: ReadonlySet<string> = new Set([
   'client|errors',
@@ -38,9 +38,9 @@ const OF_NEW_USERS =
 /** These reveal the values of all keys. */
 const READS_ALL_KEYS: ReadonlySet<string> = new Set(['monitor', 'quoin.backup']);
 
-/** Access to the keys of commands that are not the store's; default: to read. */
+/** How commands that are not defined by the store access their keys. The default is read access. */
 const KEY_ACCESS: Readonly<Record<string, CommandDefinition['keyAccess']>> = {
-  // It tells only whether they change.
+  // WATCH reveals only whether the keys change.
   watch: ['none'],
   'memory|usage': ['none'],
   // What a script does with its keys is not known.
@@ -48,52 +48,56 @@ const KEY_ACCESS: Readonly<Record<string, CommandDefinition['keyAccess']>> = {
   evalsha: ['both'],
 };
 
-/** Changes of the cluster, its users and this node, and reads of all data. The audit log records them, and flushes. */
+/** Commands that change the cluster, its users or this node, or that read all data. The audit log records these, and also flushes. */
 const AUDITED =
   /^(acl\|(deluser|setuser)|client\|(kill|pause)|config\|set|monitor|shutdown|quoin\.(backup|(bucket|cluster)\|.*))$/;
 
 /** The arguments of a command that are channels. */
 export interface ChannelArguments {
-  /** Where they stand, as for keys. */
+  /** The positions of the channels among the arguments, described like those of keys. */
   readonly shape: KeyShape;
-  /** Patterns of channels: a user needs a rule with exactly this pattern. */
+  /** Whether the arguments are channel patterns. The user then needs a rule with exactly the same pattern. */
   readonly arePatterns: boolean;
 }
 
-/** By command. The commands that end subscriptions need no right to their channels. */
+/** The channel arguments of each command. Commands that unsubscribe need no right to their channels. */
 const CHANNELS: Readonly<Record<string, ChannelArguments>> = {
   publish: { shape: ONE_KEY, arePatterns: false },
   spublish: { shape: ONE_KEY, arePatterns: false },
   subscribe: { shape: ALL_KEYS, arePatterns: false },
   ssubscribe: { shape: ALL_KEYS, arePatterns: false },
   psubscribe: { shape: ALL_KEYS, arePatterns: true },
-  // It is listed so that its channels, which stand where other commands have keys, are not checked as keys.
+  // SUNSUBSCRIBE is listed so that its channels, which are in the position of keys, are not checked as keys.
   sunsubscribe: { shape: { firstKey: 0, lastKey: 0, keyStep: 0 }, arePatterns: false },
 };
 
 export interface CommandRight {
   /** `get`, or `config|set` for a subcommand. */
   readonly name: string;
-  /** Its bit in a set of commands. */
+  /** The position of this right's bit in a command bitset. */
   readonly index: number;
   readonly categories: readonly string[];
   readonly isOfEveryUser: boolean;
-  /** A user has it before any rule. */
+  /** Whether a user has this right before any rule is applied. */
   readonly isOfNewUsers: boolean;
-  /** It removes all keys of a bucket, which no key pattern can limit. So a category includes it only for users who may write all keys. */
+  /**
+   * Whether the command removes all keys of a bucket, which no key pattern can restrict. A category therefore includes it only
+   * for users who may write all keys.
+   */
   readonly isFlush: boolean;
-  /** Only users who may read all keys have it. */
+  /** Whether the command reveals all keys. Only users who may read all keys can run it. */
   readonly readsAllKeys: boolean;
   readonly isAudited: boolean;
   readonly keyAccess: CommandDefinition['keyAccess'];
   readonly readsAnyKey: CommandDefinition['readsAnyKey'];
-  /** Undefined: it is not about channels. */
+  /** Undefined if the command takes no channels. */
   readonly channels: ChannelArguments | undefined;
 }
 
 /**
- * Rights to commands that are not the store's, by categories. They are here because users are checked below `src/api`, where these commands
- * are defined. `name(a b)` has subcommands; the right `name` is for calls without a known one, and is `slow` unless the table lists it first.
+ * Rights for the commands that the store does not define, grouped by categories. They are listed here because rights are checked
+ * in a layer below `src/api`, where these commands are defined. `name(a b)` declares subcommands; the right `name` covers calls
+ * without a known subcommand, and its category is `slow` unless an earlier row lists it.
  */
 const TABLE: readonly (readonly [categories: string, commands: string])[] = [
   ['transaction fast', 'discard multi unwatch watch'],
@@ -150,14 +154,14 @@ const SAME_RIGHT: Readonly<Record<string, string>> = {
   'quoin.write': 'set',
 };
 
-/** Categories of rights whose name differs from the category in `COMMAND DOCS`. */
+/** Maps a category of `COMMAND DOCS` to its ACL category, where the names differ. */
 const CATEGORY_OF_GROUP: Readonly<Record<string, string>> = {
   generic: 'keyspace',
   'sorted-set': 'sortedset',
   transactions: 'transaction',
 };
 
-/** Derived as in Redis. */
+/** Derives the ACL categories of a command as Redis does. */
 function categoriesOf({
   category,
   rightsCategories = [],
@@ -165,7 +169,7 @@ function categoriesOf({
   isWrite,
 }: CommandDefinition): readonly string[] {
   const own = CATEGORY_OF_GROUP[category] ?? category;
-  // A generic command that names the types on which it works, as SORT does, is not one of the key space.
+  // A generic command that lists the types it works on, such as SORT, is not in the `keyspace` category.
   const isOfTypes = category === 'generic' && rightsCategories.includes('list');
   return [
     ...(isCategory(own) && !isOfTypes ? [own] : []),
@@ -231,7 +235,7 @@ export function rightTo(name: string): CommandRight | undefined {
   return BY_NAME.get(SAME_RIGHT[name] ?? name);
 }
 
-/** The rights that a word of a rule names: a category (`@read`), a command with all its subcommands, or one subcommand. */
+/** Returns the rights that a name in a rule refers to: a category (`@read`), a command with all its subcommands, or one subcommand. */
 export function rightsNamed(word: string): readonly CommandRight[] {
   const text = word.toLowerCase();
   if (text === '@all') return COMMAND_RIGHTS;
@@ -244,7 +248,10 @@ export function isCategory(name: string): boolean {
   return (CATEGORIES as readonly string[]).includes(name);
 }
 
-/** The bits that a key pattern must have for the nth key of a command. `args`: the words after the name. */
+/**
+ * Returns the access bits that a key pattern must grant for the nth key of a command. `args` are the arguments after the command
+ * name.
+ */
 export function useOfKey(
   { categories, keyAccess }: CommandRight,
   args: readonly Buffer[],

@@ -12,7 +12,7 @@ import type { Permissions, UserDescription } from './user.js';
 
 const PERMISSIONS = ['commands', 'keys', 'channels', 'buckets', 'selectors'] as const;
 
-/** `before`: the common earlier state; undefined: the user is new in each part. */
+/** `before` is the common ancestor of `users`, or undefined if every part created the user independently. */
 export function mergedUser(
   before: UserDescription | undefined,
   users: readonly UserDescription[],
@@ -74,7 +74,7 @@ function permissionsOf({
   return { commands, keys, channels, ...(buckets === undefined ? {} : { buckets }), selectors };
 }
 
-/** `all`: the pattern that every name matches. */
+/** `all` is the pattern that matches every name. */
 function mergedPatterns(
   before: readonly string[] | undefined,
   lists: readonly (readonly string[])[],
@@ -93,7 +93,7 @@ function mergedPatterns(
   return merged.includes(all) ? [all] : merged;
 }
 
-/** `keys`: the merged key patterns, which decide whether a category includes flushes. */
+/** `keys` are the merged key patterns, which decide whether a category includes flushes. */
 function mergedCommands(
   before: Permissions | undefined,
   users: readonly Permissions[],

@@ -20,10 +20,10 @@ import {
 } from './commands.js';
 import type { Permissions, UserDescription } from './user.js';
 
-/** In place of a bucket's name: the request is about all of them. */
+/** Used instead of a bucket name when a request concerns all buckets. */
 export const EVERY_BUCKET = '*';
 
-/** Why a request is refused, with the command, key, channel or bucket concerned. */
+/** The reason why a request is denied, with the command, key, channel or bucket concerned. */
 export interface Denial {
   readonly reason: 'command' | 'key' | 'channel' | 'bucket';
   readonly object: string;
@@ -36,16 +36,16 @@ export interface Denial {
 /** The parts of a request that decide whether it is allowed. */
 export interface RightsRequest {
   readonly right: CommandRight;
-  /** Absent: the request concerns no bucket. */
+  /** Absent if the request concerns no bucket. */
   readonly bucket?: string | undefined;
   readonly shape: KeyShape;
   readonly args: readonly Buffer[];
-  /** The request reads all keys that begin with this. */
+  /** The request reads all keys that have this prefix. */
   readonly prefix?: Buffer | undefined;
 }
 
 interface KeyPattern {
-  /** Bits as in `useOfKey`. */
+  /** The access that the pattern grants, as the bits that `useOfKey` returns. */
   readonly uses: number;
   readonly glob: GlobPattern;
 }
@@ -57,7 +57,7 @@ interface ChannelPattern {
 
 const KEY_RULE = /^(?:%([RW]{1,2}))?~([\s\S]*)$/i;
 
-/** Undefined: the text is not a valid key pattern. */
+/** Returns undefined if the text is not a valid key pattern. */
 export function parseKeyPattern(
   text: string,
 ): { readonly uses: number; readonly pattern: string } | undefined {
@@ -77,12 +77,12 @@ function compiled(patterns: readonly string[]): readonly KeyPattern[] {
   });
 }
 
-/** Does one pattern allow this for every key? */
+/** Returns whether a single pattern grants the access `use` to every key. */
 function coverAll(patterns: readonly KeyPattern[], use: number): boolean {
   return patterns.some(({ uses, glob }) => (uses & use) === use && glob.matchesAll);
 }
 
-/** The commands that a set of permissions allows, as a bit for the index of each right. */
+/** Returns the commands that a set of permissions allows, as a bitset indexed by `CommandRight.index`. */
 export function commandsAllowed({ commands, keys }: Pick<Permissions, 'commands' | 'keys'>): Uint32Array {
   const bits = new Uint32Array(Math.ceil(COMMAND_RIGHTS.length / 32));
   const give = (index: number): void => {
@@ -104,7 +104,7 @@ export function hasCommand(allowed: Uint32Array, index: number): boolean {
   return (allowed[index >>> 5]! & (1 << (index & 31))) !== 0;
 }
 
-/** The rights that matter to a command of a script. */
+/** The rights for the commands that scripts can call. */
 const SCRIPT_COMMANDS = COMMAND_RIGHTS.filter(({ name }) => isCalledByScripts(name.split('|')[0]!));
 const SCRIPT_COMMAND_NAMES = SCRIPT_COMMANDS.map(({ name }) => name);
 
@@ -143,12 +143,12 @@ class PermissionSet {
     return this.#buckets!.some((pattern) => pattern.matches(bytes));
   }
 
-  /** `use`: bits of which one pattern must have all. */
+  /** Returns whether a single pattern matches the key and grants all access bits in `use`. */
   hasKey(key: Buffer, use: number): boolean {
     return this.allKeys || this.#keys.some(({ uses, glob }) => (uses & use) === use && glob.matches(key));
   }
 
-  /** `isPattern`: the user needs a rule with exactly this pattern, since others might match less. */
+  /** If `isPattern` is true, the user needs a rule with exactly this pattern, since a different pattern might match fewer channels. */
   hasChannel(channel: Buffer, isPattern: boolean): boolean {
     return (
       this.allChannels ||
@@ -165,7 +165,7 @@ class PermissionSet {
     return undefined;
   }
 
-  /** For the commands of scripts. */
+  /** Returns these permissions in the form used to check the commands that a script calls. */
   forScripts(): RightsSet {
     const allowed = SCRIPT_COMMANDS.filter(({ index }) => this.has(index));
     const keys = this.#keyTexts.flatMap((text) => parseKeyPattern(text) ?? []);
@@ -198,16 +198,16 @@ class PermissionSet {
   }
 }
 
-/** The refusal that names a key explains more than one that names only the command. */
+/** Denial reasons, most specific first: an error that names a key explains more than one that names only the command. */
 const FARTHEST_FIRST: readonly Denial['reason'][] = ['key', 'channel', 'bucket', 'command'];
 
 export class Rights {
   readonly #own: PermissionSet;
   readonly #sets: readonly PermissionSet[];
-  /** True: the user's own permissions cover all keys and buckets, so only the command must be checked, and its channels. */
+  /** Whether the user's own permissions cover all keys and buckets, so that only the command and its channels must be checked. */
   readonly #isForAllData: boolean;
   readonly #ofScripts = new Map<string, Buffer>();
-  /** The only bucket that the user may use; undefined: there may be several. */
+  /** The only bucket that the user may use, or undefined if there may be several. */
   readonly onlyBucket: string | undefined;
 
   constructor(user: UserDescription) {
@@ -219,7 +219,7 @@ export class Rights {
     this.onlyBucket = buckets.size === 1 && !/[*?[\\]/.test(first) ? first : undefined;
   }
 
-  /** True: the user may do this with all keys, buckets and channels. */
+  /** Returns whether the user may run the command on all keys, buckets and channels. */
   mayAlways(right: CommandRight): boolean {
     return (
       this.#isForAllData &&
@@ -237,14 +237,14 @@ export class Rights {
     return this.#sets.some((set) => set.hasBucket(bucket) && set.hasKey(key, READS));
   }
 
-  /** The user's rights in a bucket, as the entries of its scripts carry them. */
+  /** Returns the user's rights in a bucket, encoded for the log entries of the user's scripts. */
   forScripts(bucket: string): Buffer {
     let encoded = this.#ofScripts.get(bucket);
     if (encoded === undefined) {
       const sets = this.#sets.filter((set) => set.hasBucket(bucket)).map((set) => set.forScripts());
       const mayAll = this.#isForAllData && this.#own.allChannels && sets[0]?.commands === undefined;
       const separated = sets.flatMap((set) => separateReadingWrites(set, SCRIPT_COMMAND_NAMES));
-      // Without a set the user may do nothing.
+      // If no permission set covers the bucket, the user may do nothing.
       encoded = encodeRights(
         mayAll ? [] : sets.length > 0 ? separated : [{ commands: [], keys: [], channels: [] }],
       );
@@ -253,7 +253,7 @@ export class Rights {
     return encoded;
   }
 
-  /** True: the user may do this with some key. */
+  /** Returns whether any of the user's permission sets allows the command, regardless of keys. */
   mayAtAll(right: CommandRight): boolean {
     return this.#sets.some((set) => set.has(right.index));
   }
@@ -272,7 +272,7 @@ export class Rights {
   }
 }
 
-/** Can a client log in as this user and change users? Such a user can give itself every right. */
+/** Returns whether a client can log in as this user and change users. Such a user can grant itself every right. */
 export function mayChangeUsers(user: UserDescription): boolean {
   const canLogIn = user.enabled && (user.withoutPassword || user.passwords.length > 0);
   const right = rightTo('acl|setuser');

@@ -118,7 +118,10 @@ function withPermissions(user: UserDescription, permissions: Permissions): UserD
   return { ...rest, ...permissions };
 }
 
-/** Joins the words of each selector, which stands in parentheses. Returns an error text when a parenthesis is not closed. */
+/**
+ * Joins the arguments that make up each parenthesized selector into one rule. Returns an error message if a parenthesis is not
+ * closed.
+ */
 export function joinSelectors(words: readonly string[]): Outcome<readonly string[]> {
   const rules: string[] = [];
   let open: string | undefined;
@@ -155,7 +158,7 @@ export function commandText({ commands }: Permissions): string {
   return commands[0] === '+@all' ? commands.join(' ') : ['-@all', ...commands].join(' ');
 }
 
-/** Patterns of buckets as rules; empty: all buckets. */
+/** Formats the bucket patterns as rules. Returns an empty string if all buckets are allowed. */
 export function bucketText({ buckets }: Permissions): string {
   if (buckets === undefined) return '';
   return buckets.length === 0 ? 'resetbuckets' : buckets.map((pattern) => `bucket:${pattern}`).join(' ');

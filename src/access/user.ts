@@ -8,17 +8,17 @@ export interface Permissions {
   readonly keys: readonly string[];
   /** Patterns of channels: `&news:*`. */
   readonly channels: readonly string[];
-  /** Patterns of names. Absent: every bucket. */
+  /** Patterns of bucket names. Absent if every bucket is allowed. */
   readonly buckets?: readonly string[] | undefined;
 }
 
 export interface UserDescription extends Permissions {
   readonly name: string;
-  /** False: clients cannot log in as this user. */
+  /** If false, clients cannot log in as this user. */
   readonly enabled: boolean;
-  /** True: any password is accepted. */
+  /** If true, any password is accepted. */
   readonly withoutPassword: boolean;
-  /** Hashes of `src/api/access/passwords.ts`. */
+  /** Password hashes, as created by `src/api/access/passwords.ts`. */
   readonly passwords: readonly string[];
   /** Further sets of permissions: `(...)` in a rule. */
   readonly selectors: readonly Permissions[];
@@ -61,12 +61,12 @@ export const OPEN_USER: UserDescription = {
 };
 
 /**
- * The users that a node knows; undefined: the cluster has none. `none yet`: the node forms a cluster by itself, and none are configured.
- * `unknown`: the node belongs to a cluster that may have some.
+ * The users that a node knows, or undefined if the cluster has none. `none yet` means that the node forms a cluster by itself and
+ * no users are configured. `unknown` means that the node belongs to a cluster that may have users.
  */
 export type KnownUsers = readonly UserDescription[] | undefined | 'none yet' | 'unknown';
 
-/** All users of a map, sorted by name. If the map lacks the default user, it is open, as in Redis. */
+/** Returns all users of a cluster map, sorted by name. If the map has no default user, `OPEN_USER` is added, as in Redis. */
 export function allUsers(users: readonly UserDescription[] = []): readonly UserDescription[] {
   const all = users.some(({ name }) => name === DEFAULT_USER) ? [...users] : [...users, OPEN_USER];
   return all.sort((left, right) => (left.name < right.name ? -1 : 1));

@@ -16,7 +16,7 @@ const HOST_NAME = /^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,252})$/;
 /** An address and the zone that link-local ones need (`fe80::1%eth0`). */
 const IPV6 = /^(?=[^:]*:[^:]*:)([0-9A-Fa-f:.]+)(%[A-Za-z0-9_.-]+)?$/;
 
-/** The one spelling of a host, without brackets (`[::1]` is read as `::1`); undefined when the text is not a host. */
+/** Returns the canonical form of a host, without brackets (`[::1]` becomes `::1`), or undefined if the text is not a host. */
 export function normalHost(text: string): string | undefined {
   const host = withoutBrackets(text);
   if (host === text && HOST_NAME.test(host)) return host.toLowerCase();

@@ -20,7 +20,7 @@ export function varintBytes(value: number): number {
   return size;
 }
 
-/** Writes a varint into a buffer that has space for it. Returns the position behind it. */
+/** Writes a varint into a buffer that has space for it. Returns the position after it. */
 export function writeVarint(bytes: Buffer, at: number, value: number): number {
   for (; value >= 0x80; value = Math.floor(value / 128)) bytes[at++] = (value % 128) | 0x80;
   bytes[at] = value;
@@ -32,14 +32,17 @@ const LARGEST_STEP_BYTES = 16 * 1024 * 1024;
 const TAKEN = Buffer.alloc(0);
 
 export class ByteWriter {
-  /** The level of the readers: codecs leave out fields of higher levels. */
+  /** The cluster level that the readers understand. Codecs omit fields of higher levels. */
   level = FIRST_LEVEL;
   #buffer: Buffer;
   #length = 0;
-  /** The size of the buffer that follows a `take`. Most writers are not used again, so only the next write allocates it. */
+  /**
+   * The size of the buffer to allocate after a `take`. Most writers are not used again, so allocation is deferred to the next
+   * write.
+   */
   #nextBytes = 0;
 
-  /** `initial`: the first buffer, or its size. */
+  /** `initial` is the first buffer, or its size in bytes. */
   constructor(initial: number | Buffer = 1024) {
     this.#buffer = typeof initial === 'number' ? Buffer.allocUnsafe(initial) : initial;
   }
@@ -55,7 +58,7 @@ export class ByteWriter {
       this.#buffer = Buffer.allocUnsafe(this.#nextBytes);
       if (needed <= this.#nextBytes) return;
     }
-    // A very large buffer grows in steps and keeps a little spare room, so that a short field after a large value does not copy
+    // A very large buffer grows in steps and keeps a little spare capacity, so that a short field after a large value does not copy
     // the value again.
     const usual = this.#buffer.length + Math.min(this.#buffer.length, LARGEST_STEP_BYTES);
     const grown = Buffer.allocUnsafeSlow(Math.max(needed + (needed >>> 6), usual));
@@ -124,7 +127,7 @@ export class ByteWriter {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  /** Hands over what has been written and starts with an empty buffer; the bytes belong to the caller for good. */
+  /** Returns what has been written and starts over with an empty buffer. The caller owns the returned bytes. */
   take(): Buffer {
     const taken = this.#buffer.subarray(0, this.#length);
     // A mostly full buffer is handed over as it is; a small part of a large one is copied, so that the rest can be freed.

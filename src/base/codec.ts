@@ -1,11 +1,15 @@
 /**
- * Messages described by tables: a codec names the fields of a message once, and writing, reading and the checks of bounds follow.
+ * Table-driven message codecs. A codec lists the fields of a message once; encoding, decoding and bounds checks are derived from
+ * that list.
  *
  *   const span: Codec<TermSpan> = record({ first: varint, last: varint, term: varint });
  *
- * The bytes have the fields in the order of the table, with nothing between them. The compiler compares a table with the type of its
- * message: a field that is missing, unknown or of another type is an error. A codec can also be written by hand, and used as a field
- * of a table. Messages that every request needs (Raft, Mencius, quorums, forwarded requests, replies) are written by hand as a whole,
+ * The bytes have the fields in the order of the table, with nothing between them. The compiler compares a table with the type of
+ * its
+ * message: a field that is missing, unknown or of another type is an error. A codec can also be written by hand, and used as a
+ * field
+ * of a table. Messages that every request needs (Raft, Mencius, quorums, forwarded requests, replies) are written by hand as a
+ * whole,
  * because a table takes two to five times as long: about 100 ns more for a small message.
  *
  * Invariants:
@@ -19,9 +23,9 @@ import { invariant } from './errors.js';
 import { FIRST_LEVEL } from './levels.js';
 
 export interface Codec<Value> {
-  /** No value takes fewer bytes. */
+  /** The minimum encoded size of a value. */
   readonly leastBytes: number;
-  /** The reader finds the end of the value by the end of the bytes (`rest`, `restOf`, `fromLevel`), so nothing may follow it. */
+  /** Whether the value extends to the end of the input (`rest`, `restOf`, `fromLevel`), so that nothing may follow it. */
   readonly isOpenEnded?: boolean;
   readonly write: (writer: ByteWriter, value: Value) => void;
   readonly read: (reader: ByteReader) => Value;
@@ -33,10 +37,10 @@ type CodecTraits = Pick<Codec<never>, 'leastBytes' | 'isOpenEnded'>;
 const FIELD_LEVELS = new WeakMap<CodecTraits, number>();
 const CONSTANT_FIELDS = new WeakSet<CodecTraits>();
 
-/** A codec for each field, in the order of the bytes. */
+/** A codec for each field, in wire order. */
 export type Fields<Message> = { readonly [Name in keyof Message]-?: Codec<Message[Name]> };
 
-/** `level`: the one that the cluster uses, for a table with fields that are `fromLevel`. */
+/** `level` is the current cluster level. It matters for tables that have `fromLevel` fields. */
 export function encode<Value>(codec: Codec<Value>, value: NoInfer<Value>, level = FIRST_LEVEL): Buffer {
   const writer = new ByteWriter(256);
   writer.level = level;
@@ -44,7 +48,7 @@ export function encode<Value>(codec: Codec<Value>, value: NoInfer<Value>, level 
   return writer.take();
 }
 
-/** Refuses bytes that are left over. Buffers in the value are views of `bytes`. */
+/** Throws if bytes are left over. Buffers in the value are views of `bytes`. */
 export function decode<Value>(codec: Codec<Value>, bytes: Buffer): Value {
   const reader = new ByteReader(bytes);
   const value = codec.read(reader);
@@ -83,14 +87,14 @@ export const varint: Codec<number> = {
   read: (reader) => reader.varint(),
 };
 
-/** UTF-8 behind its length. */
+/** A length-prefixed UTF-8 string. */
 export const text: Codec<string> = {
   leastBytes: 1,
   write: (writer, value) => writer.string(value),
   read: (reader) => reader.string(),
 };
 
-/** Bytes behind their length; a view of the input when read. */
+/** Length-prefixed bytes. Reading returns a view of the input. */
 export const buffer: Codec<Buffer> = {
   leastBytes: 1,
   write: (writer, value) => writer.bytes(value),
@@ -123,7 +127,7 @@ export function always<Value>(value: Value): Codec<Value> {
   return field;
 }
 
-/** Refuses values that no writer gives. */
+/** Wraps a codec so that reading throws a `DecodeError` with the message `refusal` for an invalid value. */
 export function checked<Value>(
   codec: Codec<Value>,
   isValid: (value: Value) => boolean,
@@ -139,7 +143,7 @@ export function checked<Value>(
   };
 }
 
-/** A value that travels in another form. */
+/** Returns a codec that converts values to and from another type for encoding. */
 export function mapped<Value, Sent>(
   codec: Codec<Sent>,
   toSent: (value: Value) => Sent,
@@ -152,7 +156,7 @@ export function mapped<Value, Sent>(
   };
 }
 
-/** One byte: the place of the name in a list that only grows at its end. */
+/** Encodes a name as one byte: its index in `names`, which must be append-only. */
 export function oneOf<Name extends string>(names: readonly Name[]): Codec<Name> {
   return mapped(
     u8,
@@ -179,9 +183,9 @@ export function optional<Value>(codec: Codec<Value>): Codec<Value | undefined> {
 }
 
 /**
- * A field that a later level has added. It is left out below that level, and undefined for a reader that finds no more bytes. So it
- * must stand at the end of its message, and only the last such field may be undefined when it is written. Tables and lists throw when
- * they are defined with such a field anywhere else.
+ * A field that was added in a later level. It is omitted below that level, and decodes as undefined when no bytes remain. It must
+ * therefore be at the end of its message, and only the last such field may be undefined when written. Defining a table or list
+ * with such a field anywhere else throws.
  */
 export function fromLevel<Value>(level: number, codec: Codec<Value>): Codec<Value | undefined> {
   const field: Codec<Value | undefined> = {
@@ -203,7 +207,7 @@ export function fromLevel<Value>(level: number, codec: Codec<Value>): Codec<Valu
 function checkSequence(codecs: readonly CodecTraits[]): boolean {
   let previous: CodecTraits | undefined;
   for (const codec of codecs) {
-    // The tag of a variant is such a field.
+    // Constant fields, such as the tag of a variant, take no bytes.
     if (CONSTANT_FIELDS.has(codec)) continue;
     if (previous?.isOpenEnded === true) {
       const isInOrder =
@@ -299,7 +303,7 @@ type FieldsOfKind<Message, Tag extends keyof Message, Kind> = Message extends un
     : never
   : never;
 
-/** By the value of the tag: the number that stands for it, and the other fields. */
+/** Maps each value of the tag to its number on the wire and the codecs of the other fields. */
 export type Variants<Message, Tag extends keyof Message> = {
   readonly [Kind in Message[Tag] & string]: readonly [number, FieldsOfKind<Message, Tag, Kind>];
 };

@@ -11,7 +11,7 @@ export type AcceptConnection = (accepted: Socket) => void;
 export interface PortOptions {
   /** Gets each connection once its protocol can begin: paused, and with the bytes that were already read put back. */
   readonly serve: (socket: Socket) => void;
-  /** Tells a client in the words of the protocol why it was refused, and ends the connection. */
+  /** Sends the client the reason for its rejection in the port's protocol, and closes the connection. */
   readonly refuse: (socket: Socket, reason: string) => void;
   /** Protocols offered in the handshake (ALPN). Absent: none. */
   readonly protocols?: readonly string[];
@@ -28,10 +28,10 @@ export interface PeerSecurity {
   protectPeers(serve: AcceptConnection): AcceptConnection;
   /** TLS options for dialling a node; undefined: dial without TLS, which happens only while a cluster changes over to TLS. */
   dialOptions(address: string): ConnectionOptions | undefined;
-  /** A node could not be dialled, or closed the connection before it had identified itself. */
+  /** Reports that dialling a node failed, or that the node closed the connection before identifying itself. */
   dialFailed(address: string, error: Error): void;
-  /** Does the certificate of the other side belong to a node of this cluster? */
+  /** Returns whether the peer's certificate belongs to a node of this cluster. */
   isNode(socket: Socket): boolean;
-  /** May messages of this node come over this connection? */
+  /** Returns whether this connection may carry messages from `node`. */
   speaksFor(socket: Socket, node: string): boolean;
 }

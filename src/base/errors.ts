@@ -3,7 +3,7 @@
  * request certainly had no effect; false: it may have had one, or may still have one) and `retriable` (the same request may
  * succeed later). `resp` is the first word of the Redis error reply, `http` the status.
  *
- * A code's `remedy` fits most of its cases; a case that it does not fit brings its own (`QuoinError`).
+ * A code's `remedy` fits most cases; a `QuoinError` can override it.
  *
  * Invariant: codes are append-only; `docs/errors.md` is generated from this table and a test keeps them equal.
  */
@@ -18,8 +18,8 @@ interface ErrorDefinition {
 }
 
 /**
- * The last way out when data that a node has promised to keep is lost. Only a start with an empty directory tells the other nodes
- * that this one is a new member.
+ * The remedy of last resort when a node has lost data that it acknowledged. Only starting with an empty directory tells the other
+ * nodes that this node is a new member.
  */
 export const LOST_DATA_REMEDY =
   'When that cannot be done, remove the whole data directory and start the node: while a majority of the other nodes has its data, they give this one everything back (docs/backups.md).';
@@ -372,7 +372,7 @@ export const ERRORS = {
     resp: 'ERR',
     http: 409,
     definite: true,
-    // A repetition with the same session and sequence number gets the same answer.
+    // A retry with the same session and sequence number gets the same response.
     retriable: false,
     remedy:
       'The first pieces of a large value were removed before the last one arrived, for example by a flush. Nothing was written: send it as a new write.',
@@ -539,7 +539,7 @@ export class QuoinError extends Error {
   }
 }
 
-/** What was thrown, as an error. */
+/** Converts a thrown value to an `Error`. */
 export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }

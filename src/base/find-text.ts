@@ -6,7 +6,7 @@ const MAX_NATIVE_NEEDLE_BYTES = 16;
 
 /**
  * Returns the first position of `needle` from `start` on, or -1. Long needles are found by Knuth, Morris and Pratt's algorithm.
- * `meter` is told of the work as it proceeds, and may throw to stop it.
+ * Work is reported to `meter` as the search proceeds; `meter` may throw to stop it.
  */
 export function findText(
   text: string,

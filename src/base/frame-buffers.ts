@@ -1,19 +1,19 @@
 /**
- * A pool of buffers for the pieces of large messages. Each piece is sent or copied at once. Allocating a hundred megabytes of new
- * buffers would cost far more than the work on them: touching fresh memory, and garbage collections.
+ * A pool of buffers for the chunks of large messages. Each chunk is sent or copied immediately. Allocating a hundred megabytes of
+ * new buffers would cost far more than processing them, because of touching fresh memory and garbage collection.
  */
 import { LIMITS } from './limits.js';
 
-/** A piece and its headers. */
+/** The size of one chunk plus its headers. */
 const BUFFER_BYTES = LIMITS.maxFrameBytes + 1024;
-/** The allocator is cheaper for smaller buffers. */
+/** Below this size, allocating is cheaper than using the pool. */
 const LEAST_BYTES = 64 * 1024;
 const KEPT_BUFFERS = 16;
 
 const free: Buffer[] = [];
 const borrowed = new WeakSet<ArrayBufferLike>();
 
-/** A buffer of this size with arbitrary content. A caller that never returns it may keep it. */
+/** Returns an uninitialized buffer of this size. The caller may keep it instead of returning it to the pool. */
 export function borrowFrameBuffer(sizeBytes: number): Buffer {
   if (sizeBytes > BUFFER_BYTES || sizeBytes < LEAST_BYTES) return Buffer.allocUnsafeSlow(sizeBytes);
   const whole = free.pop() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES);

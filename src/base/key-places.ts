@@ -1,14 +1,15 @@
 /**
- * Where the keys of a bucket live. Its description says it (`placesOf`), and nothing else asks which kind of bucket it is:
+ * Maps the keys of a bucket to slots. The mapping follows from the bucket's description (`placesOf`), so no other code needs to
+ * check the kind of bucket:
  *
  * - spread: each key has the slot that Redis Cluster gives it;
  * - together: all keys are in the slot that the cluster map has chosen for the bucket;
- * - by prefix: a key begins with its slot. So live the elements of collections, which are records of a hidden bucket beside the bucket
- *   of their collections (`store/collections`).
+ * - by prefix: a key begins with its slot number. This is used for the elements of collections, which are records in a hidden
+ *   bucket next to the bucket of their collections (`store/collections`).
  *
  * Invariants:
- * - the places of a bucket never change;
- * - the place of a key within its slot, the low 34 bits of its token, follows from the key alone.
+ * - the mapping of a bucket never changes;
+ * - the position of a key within its slot, the low 34 bits of its token (key hash), depends only on the key.
  *
  * Eventual buckets are always spread, so their code uses the functions of `slots.ts` directly.
  */
@@ -18,7 +19,7 @@ const NO_SLOT = -1;
 const SLOT_IN_KEY = -2;
 const SLOT_BYTES = 2;
 
-/** The bucket with the elements has the id of the collections' bucket and this. No bucket of a user has such an id. */
+/** Added to a bucket's id to get the id of its hidden elements bucket. User buckets never have ids this high. */
 const ELEMENTS_ID = 2 ** 31;
 
 /** The id of the hidden bucket with the elements of a bucket's collections. */
@@ -30,7 +31,7 @@ export function isOfElements(bucketId: number): boolean {
   return bucketId >= ELEMENTS_ID;
 }
 
-/** The id of the bucket as users know it. */
+/** Returns the id of the user-visible bucket: for a hidden elements bucket, the bucket that it belongs to. */
 export function ownerIdOf(bucketId: number): number {
   return isOfElements(bucketId) ? bucketId - ELEMENTS_ID : bucketId;
 }
@@ -38,12 +39,12 @@ export function ownerIdOf(bucketId: number): number {
 export class KeyPlaces {
   readonly #slot: number;
 
-  /** `slot`: of all keys; absent: they are spread. */
+  /** `slot` is the slot of all keys. If it is omitted, the keys are spread. */
   constructor(slot = NO_SLOT) {
     this.#slot = slot;
   }
 
-  /** Do all keys share a slot? */
+  /** Whether all keys share one slot. */
   get areTogether(): boolean {
     return this.#slot >= 0;
   }
@@ -61,13 +62,13 @@ export class KeyPlaces {
     return firstTokenOfSlot(this.slotOf(bytes, start, end)) + hash * 4;
   }
 
-  /** No key has a lower token. */
+  /** The lowest token that a key of the bucket can have. */
   get firstToken(): number {
     return this.areTogether ? firstTokenOfSlot(this.#slot) : 0;
   }
 }
 
-/** A damaged key may begin with anything. */
+/** Reads the slot from the key's prefix. The modulo keeps it in range if the key is corrupt. */
 function slotInKey(bytes: Uint8Array, start: number): number {
   return ((bytes[start]! << 8) | bytes[start + 1]!) % SLOT_COUNT;
 }
@@ -93,23 +94,23 @@ export function hashElementKey(bytes: Uint8Array, start = 0, end = bytes.length)
   return (hash32(bytes, start, end - 1) + cluster * CLUSTER_DISTANCE + last) >>> 0;
 }
 
-/** The beginning of all keys that live by prefix in this slot. */
+/** Returns the prefix of all keys that are mapped to this slot by prefix. */
 export function slotPrefix(slot: number): Buffer {
   const prefix = Buffer.allocUnsafe(SLOT_BYTES);
   prefix.writeUInt16BE(slot);
   return prefix;
 }
 
-/** How a bucket's keys live, as users say it. */
+/** The user-facing names of the ways to map a bucket's keys to slots. */
 export const KEY_PLACES = ['spread', 'together'] as const;
 
 export const SPREAD = new KeyPlaces();
 const BY_PREFIX = new KeyPlaces(SLOT_IN_KEY);
 
-/** One for each slot that a bucket has been given. */
+/** A shared instance for each slot that has been assigned to a `together` bucket. */
 const TOGETHER = new Map<number, KeyPlaces>();
 
-/** The places of a bucket's keys; `id` and `slot`: as in its description. */
+/** Returns the key-to-slot mapping of a bucket. `id` and `slot` come from its description. */
 export function placesOf({ id = 0, slot }: { readonly id?: number; readonly slot?: number }): KeyPlaces {
   if (isOfElements(id)) return BY_PREFIX;
   if (slot === undefined) return SPREAD;

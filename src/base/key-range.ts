@@ -2,13 +2,13 @@
 import { compareBytes, sliceBytes } from './short-bytes.js';
 
 export interface KeyRange {
-  /** The empty key comes first. */
+  /** Inclusive. The empty key sorts before all others. */
   readonly from: Buffer;
-  /** Undefined: the range has no end. */
+  /** Exclusive. Undefined if the range has no upper bound. */
   readonly to: Buffer | undefined;
 }
 
-/** What a caller asks for. An empty `to` is no end. */
+/** A range as the caller specifies it. An empty `to` means no upper bound. */
 export interface RangeChoice {
   readonly from?: Buffer | undefined;
   readonly to?: Buffer | undefined;
@@ -28,7 +28,7 @@ function earlierEnd(one: Buffer | undefined, other: Buffer | undefined): Buffer 
   return compareBytes(one, other) < 0 ? one : other;
 }
 
-/** The first key after all that begin with the prefix; undefined: there is none. */
+/** Returns the first key after all keys with this prefix, or undefined if there is none. */
 export function endOfPrefix(prefix: Buffer): Buffer | undefined {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;
@@ -53,7 +53,7 @@ export function isEmptyRange({ from, to }: KeyRange): boolean {
   return to !== undefined && from.compare(to) >= 0;
 }
 
-/** The part of a range that is left when the next key to read is `next`. `isReverse`: it is read from its end. */
+/** Returns the part of a range that remains when the next key to read is `next`. `isReverse` means that the range is read backwards. */
 export function restOfRange({ from, to }: KeyRange, next: Buffer, isReverse: boolean): KeyRange {
   return isReverse
     ? { from, to: earlierEnd(to, Buffer.concat([next, ZERO])) }

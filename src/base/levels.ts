@@ -6,7 +6,7 @@
 import { QuoinError } from './errors.js';
 import { VERSION } from './version.js';
 
-/** The level of everything that names none. */
+/** The default level of anything that does not specify one. */
 export const FIRST_LEVEL = 1;
 
 export const LOWEST_LEVEL = 1;
@@ -41,18 +41,18 @@ export function describeRelease({ version, lowestLevel, highestLevel }: Release)
   return `Quoin ${version}, which speaks ${levels}`;
 }
 
-/** Something that is at a level: the cluster, a data directory, a log. */
+/** Something that has a level: the cluster, a data directory or a log. */
 export interface LevelSource {
-  /** Its name in a message. */
+  /** How error messages refer to it. */
   readonly name: string;
   readonly level: number;
-  /** A version that uses it. Absent: none is known. */
+  /** A version of Quoin that uses this level, if one is known. */
   readonly version?: string | undefined;
-  /** True: it is on this node's disk. */
+  /** Whether it is stored on this node's disk. */
   readonly isStored?: boolean;
 }
 
-/** The error of a release that does not speak the level of `source`. */
+/** Returns the error for a release that does not support the level of `source`. */
 export function wrongVersion(release: Release, source: LevelSource): QuoinError {
   const { name, level, version, isStored = false } = source;
   const isNewer = level > release.highestLevel;
@@ -70,8 +70,8 @@ export function wrongVersion(release: Release, source: LevelSource): QuoinError 
 }
 
 /**
- * From level 2 on, entries of logs and heads of states begin with a byte that names their level. Earlier formats begin with
- * smaller bytes, and placeholders in damaged logs with 0xfe.
+ * From level 2 on, log entries and snapshot metadata begin with a byte that encodes their level. Earlier formats begin with
+ * smaller bytes, and placeholders in damaged logs begin with 0xfe.
  */
 const FIRST_MARK = 0x80;
 const LAST_MARK = 0xfd;
@@ -80,7 +80,7 @@ export function markOfLevel(level: number): number {
   return FIRST_MARK + level;
 }
 
-/** Undefined: the byte is not the mark of a level. */
+/** Returns undefined if the byte is not a level marker. */
 export function levelOfMark(byte: number): number | undefined {
   return byte > markOfLevel(FIRST_LEVEL) && byte <= LAST_MARK ? byte - FIRST_MARK : undefined;
 }

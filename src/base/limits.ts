@@ -12,31 +12,31 @@ export const LIMITS = {
   maxKeyBytes: 64 * KIB,
   /** Source of one script: compiling it takes time once, on every replica. */
   maxScriptBytes: 128 * KIB,
-  /** Sources of scripts that a group remembers, together and in number: they are in each checkpoint and snapshot. */
+  /** Total size and number of the script sources that a group caches. They are part of every checkpoint and snapshot. */
   maxKnownScriptBytes: 1 * MIB,
   maxKnownScripts: 1024,
-  /** What a script may hold at a time: several copies of the largest value, or tables of millions of entries. */
+  /** Memory that a script may hold at one time: several copies of the largest value, or tables with millions of entries. */
   maxScriptMemoryBytes: 1024 * MIB,
-  /** One string of a timed run: twice the largest value, and half of what V8 allows. */
+  /** One string in a script that runs under a timeout: twice the largest value, and half of what V8 allows. */
   maxScriptStringBytes: 256 * MIB,
-  /** The reply of a script, in which each member counts 32 bytes besides its own. */
+  /** The reply of a script. Each element counts 32 bytes in addition to its own size. */
   maxScriptReplyBytes: 512 * MIB,
   /** Source for `loadstring` and `load`: the parser cannot be interrupted. */
   maxLoadedChunkBytes: 512 * KIB,
-  /** The default of `limits.scriptTimeout`, which is when Redis calls a script busy, and its greatest value. */
+  /** The default of `limits.scriptTimeout`, which is the time after which Redis reports a script as busy, and its maximum. */
   scriptTimeoutMs: 5000,
   maxScriptTimeoutMs: 60_000,
   /**
-   * A script that reads or writes more records gets this multiple of the timeout, up to the greatest value. Job queues remove tens of
-   * thousands of jobs in one script, while an endless loop mostly stays on a few keys.
+   * A script that reads or writes more records gets this multiple of the timeout, up to the maximum timeout. Job queues remove
+   * tens of thousands of jobs in one script, while an endless loop mostly stays on a few keys.
    */
   largeScriptRecords: 5000,
   largeScriptTimeoutFactor: 6,
-  /** What one script writes, with its reply. It is one entry of the log, and has room for a value of the greatest size. */
+  /** The writes of one script plus its reply. They form one log entry, which must be able to hold a value of the maximum size. */
   maxEffectsBytes: 160 * MIB,
   /** Longest value. */
   maxValueBytes: 128 * MIB,
-  /** All arguments of one request together: one value of the greatest size, and keys around it. */
+  /** Total size of the arguments of one request: one value of the maximum size, plus keys. */
   maxRequestBytes: 160 * MIB,
   /** Arguments of one request; as in Redis. */
   maxArguments: 1024 * 1024,
@@ -44,7 +44,7 @@ export const LIMITS = {
   maxCommandsPerEntry: 4096,
   /** Commands between MULTI and EXEC. They are one command of the log, and nothing else runs on their node meanwhile. */
   maxTransactionCommands: 16_384,
-  /** A gathered batch is closed when it has grown past this; one larger command still makes a batch of its own. */
+  /** A batch of commands is closed once it exceeds this size. A single larger command forms its own batch. */
   maxEntryBytes: 1 * MIB,
   /**
    * Slots that move from one group to another at a time: requests for them wait until they have arrived. Group 0 computes the
@@ -53,60 +53,81 @@ export const LIMITS = {
   maxMovingSlots: 64,
   /** Slots of eventual buckets whose replicas change at a time; further slots wait to move until fewer are changing. */
   maxChangingSlots: 1024,
-  /** Records of a slot that came through the log of an earlier version, and that one entry puts in place, are a few times as large. */
+  /**
+   * For slots that an earlier version migrated through the log: one log entry installs a few times this many bytes of their
+   * records.
+   */
   maxSlotPartBytes: 4 * MIB,
   /** Entry payload in one append message. */
   maxAppendBytes: 1 * MIB,
-  /** Appends in flight to one follower before the leader waits for an answer. */
+  /** Appends in flight to one follower before the leader waits for a response. */
   maxInflightAppends: 64,
   /** Entry payload of all appends in flight to one follower: a follower whose disk is slow gathers all of it in one batch of its log. */
   maxInflightAppendBytes: 128 * MIB,
-  /** Committed entries handed out together, so that a long backlog after a restart is applied in portions. */
+  /** Committed entries delivered in one loop iteration, so that a long backlog after a restart is applied in batches. */
   maxCommittedBytesPerTurn: 16 * MIB,
-  /** Batches of reads waiting in one group for the proof that its leader leads; one for each turn of the loop. */
+  /** Read batches of one group that wait for the leader to confirm its leadership. Each loop iteration forms one batch. */
   maxPendingReads: 16_384,
   /** Payload proposed and not yet committed, per group; past it a write is refused with OVERLOADED. */
   maxUncommittedBytes: 256 * MIB,
-  /** Commands that a group's leader gathers while its log has no room, and proposes later; past it OVERLOADED. */
+  /** Commands that a group's leader queues while its log is at capacity, to propose them later; past it OVERLOADED. */
   maxDelayedBytes: 256 * MIB,
-  /** Arguments of a request that is sent to its group at once. Larger requests take turns, so that small ones can pass. */
+  /**
+   * Total argument size up to which a request is sent to its group immediately. Larger requests are queued, so that small ones
+   * can overtake them.
+   */
   maxSmallRequestBytes: 128 * KIB,
-  /** Large requests in flight from one node to one group: enough to keep a disk busy, and little for small requests to wait behind. */
+  /**
+   * Large requests in flight from one node to one group: enough to keep a disk busy, but not so much that small requests wait
+   * long behind them.
+   */
   maxLargeBytesInFlight: 4 * MIB,
-  /** A longer value comes into the log of its group in pieces, and is stored so. */
+  /** A longer value is written to its group's log in chunks, and is stored in chunks. */
   maxWholeValueBytes: 1 * MIB,
-  /** One of these pieces: with its request it fits into a frame between two nodes. */
+  /** The size of such a chunk. Together with its request it fits into one frame between nodes. */
   valuePieceBytes: 252 * KIB,
-  /** Strings in pieces of which the readers of one bucket share a copy: as many as the queue to a peer can hold. */
+  /** Chunked strings per bucket whose reassembled copy is shared between readers: as many as the queue to a peer can hold. */
   maxJoinedStrings: 512,
-  /** How long the pieces of a write that does not go on are kept, besides the time for their transfer. */
+  /** How long the chunks of an abandoned write are kept, in addition to their transfer time. */
   unfinishedWriteMs: 60_000,
-  /** Large requests that wait on a node for their turn; past it OVERLOADED. Small ones behind them have as much room again. */
+  /**
+   * Large requests queued on one node; past it OVERLOADED. Small requests queued behind them have a separate budget of the same
+   * size.
+   */
   maxWaitingRequestBytes: 512 * MIB,
   /** Requests in flight from one node to one group; past it OVERLOADED. */
   maxInflightRequestsPerGroup: 65536,
-  /** Arguments of the requests in flight to one group: twice what the group's leader takes, to cover requests that wait for an election. */
+  /**
+   * Arguments of the requests in flight to one group: twice what the group's leader accepts, to cover requests that wait for an
+   * election.
+   */
   maxInflightRequestBytesPerGroup: 512 * MIB,
   /** Reads of one node that are sent to replicas on other nodes; past it they go to the leaders. */
   maxReplicaReads: 16_384,
-  /** Largest piece of a message on a peer link, so that heartbeats pass between the pieces of a large one. */
+  /** Largest frame of a message on a peer link, so that heartbeats can pass between the frames of a large message. */
   maxFrameBytes: 256 * KIB,
-  /** Queued to one peer; past it messages that may be lost (all but the remaining pieces of a message already begun) are dropped. */
+  /**
+   * Bytes queued to one peer; past it messages that may be lost are dropped, which is all except the remaining frames of a partly
+   * sent message.
+   */
   maxPeerQueueBytes: 512 * MIB,
-  /** Queued to one peer; past it answers to its reads are refused, which leaves room for what its log needs. */
+  /** Bytes queued to one peer; past it its reads get an error instead of their response, which leaves capacity for log replication. */
   maxPeerAnswerBytes: 192 * MIB,
-  /** Answers up to this size are not refused: all answers that a group can owe a peer fit into the queue. */
+  /** Responses up to this size are never rejected: all such responses that a group can owe a peer fit into the queue. */
   maxShortAnswerBytes: 4 * KIB,
-  /** One answer to a request that a peer has forwarded: the largest value, twice. The peer holds it in memory as a whole. */
+  /** One response to a request that a peer has forwarded: twice the largest value. The peer holds the whole response in memory. */
   maxForwardedAnswerBytes: 256 * MIB,
   /**
-   * Queued to one peer when a frame of another node is to be relayed to it; past it the frame is dropped. Leaves room for the
-   * largest message.
+   * Bytes queued to one peer; past it frames that are relayed to it for other nodes are dropped. Large enough for the largest
+   * message.
    */
   maxRelayedBytes: 320 * MIB,
   /** Slots of one group in flight to one member; a chunk with a large record may exceed it, and is sent alone. */
   maxSlotWindowBytes: 64 * MIB,
-  /** A slot that comes from another member waits in memory until all of it is there; a larger one is put in place part by part. */
+  /**
+   * A slot fetched from another member is buffered in memory until it is complete. A slot larger than this is installed chunk by
+   * chunk.
+   */
   maxGatheredSlotBytes: 16 * MIB,
   /** Average number of keys in a section of a large slot. Replicas compare such slots section by section. */
   sectionKeys: 1024,
@@ -115,52 +136,58 @@ export const LIMITS = {
   /** Keys of one slot that commands have changed while it is copied to another node; past it the copy starts again. */
   maxNotedChangeBytes: 64 * MIB,
   /**
-   * Latest changes of watched buckets that a node keeps for each log of a group. Watchers that are further behind begin again with the
-   * present state.
+   * Recent changes of watched buckets that a node keeps for each log of a group. Watchers that are further behind restart from a
+   * snapshot of the current state.
    */
   maxChangeHistoryBytes: 16 * MIB,
-  /** Changes that wait until the disk takes them for the history of one bucket; past it the history begins again. */
+  /** Changes waiting to be written to the on-disk history of one bucket; past it the history is reset. */
   maxUnwrittenHistoryBytes: 64 * MIB,
   /** A larger value is counted apart from its change in a history, and can be dropped without it. */
   maxSmallChangeValueBytes: 16 * KIB,
-  /** What all histories of a node keep beyond their own limits, for watchers that keep up with a burst. */
+  /** Memory that all histories of a node may use beyond their own limits, for watchers that keep up with a burst. */
   maxExcessHistoryBytes: 256 * MIB,
   /** Large values are left out of a history on disk while this much waits for the disk. */
   maxUnwrittenValueBytes: 192 * MIB,
-  /** Changes, and present records, in one answer to a node that follows a bucket. */
+  /** Changes or snapshot records in one response to a node that watches a bucket. */
   maxChangesReadBytes: 1 * MIB,
-  /** Events that wait for one watcher to take them; past it the watcher gets them from the history. */
+  /** Events queued for one watcher; past it the watcher reads them from the history instead. */
   maxWaitingEvents: 1024,
-  /** Their keys and values. */
+  /** Total size of the keys and values of those events. */
   maxWaitingEventBytes: 1 * MIB,
-  /** Watchers of one bucket that read the history or the present state at one time; others wait for their turn. */
+  /** Watchers of one bucket that read the history or a snapshot at the same time. Further watchers are queued. */
   maxCatchingUpWatchers: 64,
   /** Watchers of one node, over all clients; past it OVERLOADED. */
   maxWatchers: 1_000_000,
-  /** Commands that wait at one node, such as BLPOP, with 256 bytes added for each word; past it OVERLOADED. */
+  /** Blocked commands on one node, such as BLPOP, counting 256 extra bytes per argument; past it OVERLOADED. */
   maxWaitingCommandBytes: 64 * MIB,
-  /** What a connection reads behind a command that waits, in order to notice its end; past it reading stops until the command is over. */
+  /**
+   * Input that a connection reads ahead while a command is blocked, to notice a disconnect; past it reading pauses until the
+   * command completes.
+   */
   maxBytesBehindWait: 256 * KIB,
   /** Client connections of one node. */
   maxConnections: 10_000,
-  /** Long words of half-read requests, over all connections; past it a request that needs more fails with OVERLOADED. */
+  /** Long arguments of partly received requests, over all connections; past it a request that needs more fails with OVERLOADED. */
   maxHalfReadBytes: 512 * MIB,
   /** Unsent replies of one connection before the node stops reading from it. */
   maxConnectionOutputBytes: 64 * MIB,
-  /** Answers to reads that wait for one connection; past it a read is answered with OVERLOADED. */
+  /** Responses to reads that are buffered for one connection; past it a read fails with OVERLOADED. */
   maxConnectionHeldBytes: 256 * MIB,
-  /** Keys of one bucket that Redis clients keep in their own memory, with the clients of each; past it the oldest are forgotten, as in Redis. */
+  /**
+   * Keys of one bucket tracked for client-side caching, including the list of clients of each key; past it the oldest are
+   * evicted, as in Redis.
+   */
   maxTrackedKeyBytes: 128 * MIB,
-  /** Unsent messages of channels for one subscriber; past it the subscriber is disconnected, as in Redis. */
+  /** Unsent pub/sub messages for one subscriber; past it the subscriber is disconnected, as in Redis. */
   maxSubscriberBacklogBytes: 32 * MIB,
   /** The same for a backlog that does not go away within `subscriberBacklogMs`. */
   maxLastingSubscriberBacklogBytes: 8 * MIB,
   subscriberBacklogMs: 60_000,
-  /** Names of channels and patterns to which the clients of one node are subscribed, and what each takes besides; past it OVERLOADED. */
+  /** Names of the channels and patterns that the clients of one node subscribe to, plus the overhead of each; past it OVERLOADED. */
   maxSubscriptionBytes: 256 * MIB,
-  /** Messages of channels, and questions about subscriptions, that other nodes have not answered; past it OVERLOADED. */
+  /** Published messages and subscription queries that await a response from other nodes; past it OVERLOADED. */
   maxChannelQuestions: 65_536,
-  /** Questions of a node about reports of the others, at one time; past it OVERLOADED. Each is answered within seconds. */
+  /** Concurrent requests of one node for the reports of other nodes; past it OVERLOADED. Each completes within seconds. */
   maxReportQuestions: 64,
   /** Queued to one peer; past it messages of channels for its subscribers are dropped, which leaves room for what its log needs. */
   maxPeerChannelBytes: 128 * MIB,
@@ -176,11 +203,17 @@ export const LIMITS = {
   maxRememberedBytesPerGroup: 64 * MIB,
   /** A remembered reply larger than this is kept as 'was applied' only. Nodes keep it outside of the replicated state. */
   maxRememberedReplyBytes: 64 * KIB,
-  /** Such replies on one node, until their clients acknowledge them: four elements of the greatest size. The oldest goes first. */
+  /**
+   * Total size of such replies on one node, kept until their clients acknowledge them: four elements of the maximum size. The
+   * oldest is evicted first.
+   */
   maxRecentReplyBytes: 512 * MIB,
-  /** How long such a reply waits for a repeat, besides the time for its transfer. It is longer than any client retries. */
+  /** How long such a reply is kept for a retry, in addition to its transfer time. It is longer than any client retries. */
   recentReplyMs: 60_000,
-  /** Values that one BITOP combines, the patterns of one SORT read, or the entries of a restored stream have, together: two of the greatest size. */
+  /**
+   * Total size of the values that one BITOP combines, that the patterns of one SORT read, or of the entries of a restored stream:
+   * twice the largest value.
+   */
   maxCombinedBytes: 256 * MIB,
   /** Elements that one command or transaction reads or writes, from level 2 on. Its node does nothing else meanwhile, and holds them all in memory. */
   maxCommandElements: 5_000_000,
@@ -200,15 +233,18 @@ export const LIMITS = {
   /** A page of keys ends once it has grown past this. gRPC clients refuse messages of more than 4 MiB by default. */
   maxKeyPageBytes: 1 * MIB,
   /**
-   * Reserve of slabs (1 MiB each) in one bucket: when fewer are left, new small records are refused, so that writes in flight
-   * still find room, also on replicas with another layout.
+   * Reserve of slabs (1 MiB each) in one bucket. When fewer are left, new small records are rejected, so that writes in flight
+   * still find free space, even on replicas with a different layout.
    */
   reservedSlabs: 2048,
   /** Small records of one bucket that found no slab: each costs several objects on the JavaScript heap; past it new ones are refused. */
   maxRecordsOutsideSlabs: 65_536,
   /** Applied writes held in memory before they are written back to a disk engine; past it writes wait. */
   maxLedgerBytes: 128 * MIB,
-  /** Pages of key orders that a node keeps in memory, for all buckets together: each takes about 2 kB, and has up to 250 keys. */
+  /**
+   * Cached pages of the ordered key indexes on one node, for all buckets together. Each page takes about 2 kB and holds up to 250
+   * keys.
+   */
   maxCachedOrderBytes: 16 * MIB,
   /** Applied writes are checkpointed when the log has grown by this much, which keeps the replay after a crash short. */
   checkpointLogBytes: 256 * MIB,
@@ -225,7 +261,7 @@ export const LIMITS = {
   logSegmentBytes: 64 * MIB,
   /** Payload of log entries kept in memory for followers that do not have them yet; older entries are read back from disk. */
   logCacheBytes: 64 * MIB,
-  /** Payload of log entries that all followers have: one that was away for a moment is served from memory. */
+  /** Cached payload of log entries that all followers already have, so that a follower that was briefly away is served from memory. */
   readLogCacheBytes: 8 * MIB,
   /** Cache size when large entries are still needed by followers or by the local state: reading one back would hold up the event loop. */
   neededLogCacheBytes: 384 * MIB,
@@ -244,8 +280,8 @@ export const LIMITS = {
   logSyncLagMs: 1000,
   /**
    * How long a node that lost power, and may lack writes that it acknowledged, waits to hear from all other nodes before it votes
-   * or answers from its own data. A machine that only restarts is back by then, and one that is gone for good must not stop the
-   * others.
+   * or answers from its own data. A machine that only restarts is back by then, and one that is permanently lost must not block
+   * the others.
    */
   powerLossPatienceMs: 30_000,
   /** A group whose whole retained log is smaller than this is copied forward rather than pinning old segments. */
@@ -256,28 +292,34 @@ export const LIMITS = {
    */
   keptLogBytes: 1024 * MIB,
   /**
-   * Free space on a node's disk, beside what a checkpoint needs, below which the node takes only deletions. On a small disk it is
-   * a sixteenth.
+   * Free disk space, in addition to what a checkpoint needs, below which the node accepts only deletions. On a small disk the
+   * limit is a sixteenth of its size.
    */
   minFreeDiskBytes: 64 * MIB,
-  /** Free space on a node's disk below which it warns, and its log keeps nothing optional. On a small disk it is an eighth. */
+  /**
+   * Free disk space below which the node warns and its log retains nothing optional. On a small disk the limit is an eighth of
+   * its size.
+   */
   lowDiskBytes: 1024 * MIB,
   /**
-   * A reserve file that the node deletes when other programs have filled the disk: room for some thousand votes and deletions,
-   * and a small checkpoint.
+   * A reserve file that the node deletes when other programs have filled the disk: enough space for a few thousand votes and
+   * deletions, and a small checkpoint.
    */
   diskReserveBytes: 4 * MIB,
   /** A second reserve, for the small files that a node must replace to continue. The cluster map is the largest of them. */
   smallDiskReserveBytes: 256 * KIB,
-  /** Largest message accepted on a peer link: a frame of the largest allowed piece, and room for frames of other versions. */
+  /** Largest message accepted on a peer link: the largest frame, plus headroom for frames of other versions. */
   maxPeerMessageBytes: 4 * MIB,
   /** Unsent bytes on a peer link at which `send` asks the sender to wait. */
   peerHighWaterBytes: 1 * MIB,
   /** Replicas of a key. */
   maxReplicas: 16,
-  /** Nodes that store data: each has a group, and 16 slots when all are equal. */
+  /** Nodes that store data. Each has a group, and at this limit 16 slots if all weights are equal. */
   maxStorageNodes: 1024,
-  /** Group ids, which are never used again: a slot's owner is two bytes, and 65535 is the log of the journal (`replication/quorum/journal.ts`). */
+  /**
+   * The highest group id. Ids are never reused. A slot's owner is stored in two bytes, and 65535 identifies the journal's log
+   * (`replication/quorum/journal.ts`).
+   */
   maxGroupId: 65_534,
   /** A node's share of the slots, relative to the others. */
   maxNodeWeight: 1000,
@@ -299,7 +341,10 @@ export const LIMITS = {
   maxListedKeys: 10_000,
   /** A page of an HTTP list ends once its keys have grown past this. */
   maxListedBytes: 8 * MIB,
-  /** The elements in the answer to a posted command that reads. As base64 they still fit into what a client takes. */
+  /**
+   * Total size of the elements in the response to a read command posted over HTTP. Encoded as base64 they still fit within what a
+   * client accepts.
+   */
   maxPostedReplyBytes: 100 * MIB,
   /** Operations in one list posted over HTTP: they become one command of the log. */
   maxPostedOperations: 10_000,
@@ -315,7 +360,7 @@ export const LIMITS = {
   maxConsoleBlockMs: 10_000,
   /** Tokens in the queue of one lock: each command on the lock reads them all. */
   maxLockQueue: 1000,
-  /** Locks that a node gives back when the process behind a connection ends; past it they are given back when their leases end. */
+  /** Locks that a node releases when the process behind a connection exits. Further locks are released when their leases expire. */
   maxLocksOfConnection: 10_000,
   /** Slash commands in flight in the Slack server, and its connections; past it OVERLOADED. People type them. */
   maxSlackCommands: 256,
@@ -323,13 +368,13 @@ export const LIMITS = {
   maxSlackRequestBytes: 512 * KIB,
   /** Permissions of the Slack server; each command walks the list. */
   maxSlackPermissions: 1024,
-  /** Earlier cluster maps that a node keeps, to show them: some hundred of a small cluster. */
+  /** Earlier cluster maps that a node keeps for display: a few hundred maps of a small cluster. */
   maxEarlierMapBytes: 1 * MIB,
   /** Users of one cluster. They are part of the map, which every node keeps in memory and on its disk. */
   maxUsers: 1024,
   /** Rules of one user, which are part of the map too. */
   maxUserBytes: 16 * KIB,
-  /** Headers of an HTTP request from an address where no user has logged in; as much as Redis reads of a word before AUTH. */
+  /** Headers of an HTTP request from an address where no user has logged in. It equals Redis's limit for one argument before AUTH. */
   maxHeaderBytesBeforeLogin: 16 * 1024,
   /** Logins from one address that wait to be checked; past it OVERLOADED, for this address only. */
   maxWaitingLogins: 64,
@@ -337,9 +382,9 @@ export const LIMITS = {
   maxWaitingAddresses: 10_000,
   /** Logins that have already been checked, so that a client's next connection or request costs no hash. */
   maxKnownLogins: 10_000,
-  /** One word of a request before its client has logged in, where a login is needed; as in Redis. */
+  /** One argument of a request from a client that has not logged in, where a login is required; as in Redis. */
   maxUnauthenticatedBytes: 16 * KIB,
-  /** Words of such a request. */
+  /** Number of arguments of such a request. */
   maxUnauthenticatedArguments: 10,
   /** Kinds of refused requests that ACL LOG remembers; as in Redis. */
   maxLoggedDenials: 128,
@@ -350,9 +395,9 @@ export const LIMITS = {
    * other call.
    */
   maxPipelinedValueBytes: 64 * KIB,
-  /** Calls that wait in one client for their turn; past it OVERLOADED. */
+  /** Calls queued in one client for an in-flight slot; past it OVERLOADED. */
   maxClientQueue: 10_000,
-  /** Writes that one session of a client has open; a state machine always remembers this many. */
+  /** Outstanding writes of one client session. A state machine always remembers at least this many. */
   maxSessionWindow: 1024,
   /** Entries kept behind a checkpoint, so that a follower that was away for a moment needs no snapshot. */
   retainedLogEntries: 2000,
@@ -361,37 +406,46 @@ export const LIMITS = {
   /** Bytes kept behind a checkpoint in a group of one member. */
   retainedLogBytesAlone: 4 * MIB,
   /**
-   * Entries kept behind a checkpoint while slots are missing here: these slots catch up from the log; and the other members may be the only ones that
-   * have them, and must not need a snapshot of this one.
+   * Entries kept behind a checkpoint while this replica is missing slots. Those slots catch up from the log. Also, the other
+   * members may hold their only copies, and must not come to need a snapshot from this replica.
    */
   retainedForMissingEntries: 1_000_000,
-  /** News of members in one message of failure detection, so that its size does not grow with the cluster. */
+  /** Membership updates in one failure-detection message, so that its size does not grow with the cluster. */
   maxSwimUpdates: 32,
   /** Load digests in one message of failure detection. They are hints: a digest that does not fit waits, or is replaced by a newer one. */
   maxSwimLoads: 8,
-  /** Pings that a node sends for others at one time; past it they are not sent, since the others ask several nodes. */
+  /**
+   * Concurrent indirect pings that a node sends on behalf of others. Further ones are dropped, since the requester asks several
+   * nodes.
+   */
   maxSwimRelays: 1024,
-  /** Reads of eventual buckets that wait for other replicas, including repairs after the answer; past it OVERLOADED. */
+  /** Reads of eventual buckets that wait for other replicas, including read repairs after the response; past it OVERLOADED. */
   maxPendingQuorumReads: 65_536,
   /**
-   * Writes that other replicas have not acknowledged; past it the answers to writes that need only one replica are delayed by a
+   * Writes that other replicas have not acknowledged; past it the responses to writes that need only one replica are delayed by a
    * fraction of a second.
    */
   maxReplicaLagBytes: 2 * MIB,
-  /** Reads per second of one node after which it also looks at the replicas that were not asked: a tenth of ten thousand reads. */
+  /**
+   * Reads per second on one node that are followed by a read-repair check of the replicas that were not asked: a tenth of ten
+   * thousand reads.
+   */
   maxReadRepairLooksPerSecond: 1000,
   /**
-   * Records in one answer to a peer's reads; past it the answer has only versions, and the peer asks again for the records that
-   * it needs.
+   * Records in one response to a peer's reads; past it the response has only versions, and the peer requests the records that it
+   * needs again.
    */
   maxQuorumAnswerBytes: 16 * MIB,
   /** Journal of eventual buckets that waits to be synced; past it mutations are refused, so that a slow disk does not fill the memory. */
   maxUnsyncedJournalBytes: 64 * MIB,
   /** Messages of peers with a newer map that wait until this node has that map; past it they are handled without it. */
   maxEarlyMessageBytes: 16 * MIB,
-  /** Keys of one bucket with bounds whose changes a node reports to the other replicas in one turn; past it they are not reported. */
+  /**
+   * Key uses or removals in one size- or idle-limited bucket that a node reports to the other replicas per loop iteration.
+   * Further ones are not reported.
+   */
   maxRetentionNews: 65_536,
-  /** How long a request may wait for a leader and an answer before it fails. */
+  /** How long a request may wait for a leader and a response before it fails. */
   requestTimeoutMs: 10_000,
   /**
    * Requests get more time when much data is in flight to a group, as if it were written at this rate: a busy machine with three

@@ -76,8 +76,8 @@ export async function listenAt(
 }
 
 /**
- * Listens at the further addresses of a host for a server that already listens at the first one, and hands it their connections.
- * For servers that a framework creates.
+ * Listens on the remaining addresses of a host, for a server that already listens on the first one and that receives their
+ * connections. Used for servers that a framework creates.
  */
 export async function listenBeside(
   { host, port }: HostAndPort,
@@ -95,8 +95,8 @@ export async function listenBeside(
 }
 
 /**
- * For messages: which of the addresses of `localhost` another process uses, as ' (::1)'; '' when the configured address already
- * says it.
+ * Returns a suffix for error messages, such as ' (::1)', that names the address of `localhost` that another process uses. Returns
+ * '' if the configured address already identifies it.
  */
 export function takenHost(address: string, error: unknown): string {
   if (!(error instanceof Error && 'address' in error && typeof error.address === 'string')) return '';

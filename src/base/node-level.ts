@@ -1,5 +1,5 @@
 /**
- * The level that a node uses. It is the highest one that the node has met: in the cluster map, in a frame of a peer, in an entry
+ * The level that a node uses. It is the highest one that the node has seen: in the cluster map, in a frame of a peer, in an entry
  * or in a snapshot. Each of these proves that the cluster has raised its level.
  *
  * Invariants:
@@ -10,7 +10,7 @@
 import { type LevelSource, type Release, THIS_RELEASE, wrongVersion } from './levels.js';
 
 export interface LevelFollower {
-  /** Called before the node uses a higher level. When it throws, the level stays. */
+  /** Called before the node uses a higher level. If it throws, the level is not raised. */
   levelRises(level: number): void;
 }
 
@@ -28,7 +28,7 @@ export class NodeLevel {
     return this.#inUse;
   }
 
-  /** Does this release have anything that may not be used yet? */
+  /** Whether the level in use is below this release's highest level, so that some features may not be used yet. */
   get isBelowRelease(): boolean {
     return this.#inUse < this.release.highestLevel;
   }

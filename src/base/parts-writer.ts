@@ -5,7 +5,7 @@ import { ByteWriter } from './bytes.js';
 const LEAST_PART_BYTES = 64 * 1024;
 
 interface LargeRun {
-  /** Bytes written before it, not counting other large runs. */
+  /** The number of bytes written before this run, not counting other large runs. */
   readonly at: number;
   readonly bytes: Buffer;
 }

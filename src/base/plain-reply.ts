@@ -1,4 +1,4 @@
-/** Replies of commands as bucket handles get them, and their form in JSON. */
+/** Command replies as bucket handles receive them, and their JSON encoding. */
 import { LIMITS } from './limits.js';
 
 /** The shapes of RESP2: maps and pairs are flat lists, and scores are text. */
@@ -6,7 +6,10 @@ export type PlainReply = null | number | Buffer | readonly PlainReply[];
 
 type JsonReply = null | number | string | { readonly base64: string } | readonly JsonReply[];
 
-/** Bytes become text where that gives the same bytes again. Long ones always become base64, since escapes can make a text six times as long. */
+/**
+ * Encodes bytes as text if they round-trip as UTF-8. Long values always become base64, since escaping can make text six times as
+ * long.
+ */
 export function replyToJson(reply: PlainReply): JsonReply {
   if (reply === null || typeof reply === 'number') return reply;
   if (!Buffer.isBuffer(reply)) return reply.map(replyToJson);

@@ -1,17 +1,17 @@
 /**
- * Large buffers with spare room before and after their content. Touching fresh memory costs some forty times as much as copying
- * within memory in use, so a large value stays where it arrived, and headers and trailers are written into the room around it.
+ * Large buffers with headroom before and after their content. Touching fresh memory costs about forty times as much as copying
+ * within memory in use, so a large value stays where it arrived, and headers and trailers are written into the headroom.
  *
- * Invariant: the room is used only once, because its content may then be on its way to disks and peers.
+ * Invariant: the headroom is used only once, because its content may then be in flight to disks and peers.
  */
 
-/** Share of the buffer: a group's batch of small commands fits before a value of the greatest size. */
+/** Headroom as a fraction of the content's size. A group's batch of small commands fits in front of a value of the maximum size. */
 const ROOM_SHARE = 1 / 16;
 const LEAST_ROOM_BYTES = 256;
 
 const offered = new WeakSet<ArrayBufferLike>();
 
-/** A buffer of this size with room around it. The room takes no memory until it is written to. */
+/** Allocates a buffer of this size with headroom on both sides. The headroom takes no memory until it is written to. */
 export function allocateWithRoom(sizeBytes: number): Buffer {
   const roomBytes = Math.max(LEAST_ROOM_BYTES, Math.floor(sizeBytes * ROOM_SHARE));
   const whole = Buffer.allocUnsafeSlow(roomBytes + sizeBytes + LEAST_ROOM_BYTES);
@@ -23,7 +23,10 @@ export function offerRoom(bytes: Buffer): void {
   offered.add(bytes.buffer);
 }
 
-/** `before`, `bytes` at their place, and `after`, as one buffer; undefined when there is no room, or it was used already. */
+/**
+ * Writes `before` and `after` around `bytes` in place and returns all three as one buffer. Returns undefined if the headroom is
+ * too small, was not offered, or was already used.
+ */
 export function surround(bytes: Buffer, before: Uint8Array, after: Uint8Array): Buffer | undefined {
   const start = bytes.byteOffset - before.length;
   const lengthBytes = before.length + bytes.length + after.length;

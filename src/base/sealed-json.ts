@@ -11,7 +11,7 @@ import { QuoinError } from './errors.js';
 export interface Unsealed {
   /** The object without its checksum. */
   readonly value: Readonly<Record<string, unknown>>;
-  /** False: the file has no checksum. */
+  /** Whether the file had a checksum. */
   readonly isSealed: boolean;
 }
 
@@ -27,8 +27,8 @@ export function sealJson(value: object): Buffer {
 }
 
 /**
- * Reads a file that `sealJson` wrote. Undefined: it is not a JSON object. Throws DIRECTORY_DAMAGED, with this remedy, when the
- * file has changed since it was written.
+ * Reads a file that `sealJson` wrote. Returns undefined if it is not a JSON object. Throws DIRECTORY_DAMAGED, with this remedy,
+ * when the file has changed since it was written.
  */
 export function unsealJson(path: string, bytes: Buffer, remedy: string): Unsealed | undefined {
   // An editor may have added a byte order mark.

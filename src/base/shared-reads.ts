@@ -31,7 +31,7 @@ interface HandleOptions extends SocketConstructorOpts {
   readonly onread: OnReadOpts;
 }
 
-/** The connection below a socket, if it can read into a given buffer. */
+/** Returns the socket's native handle, if it supports reading into a given buffer. */
 function handleOf(socket: Socket): object | undefined {
   if (socket instanceof TLSSocket) return undefined;
   const handle: unknown = Reflect.get(socket, '_handle');

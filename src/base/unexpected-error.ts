@@ -1,10 +1,13 @@
-/** Turns a thrown error outside the registry into one of it: a defect, unless installing Quoin again repairs it. */
+/**
+ * Converts an error that is not in the registry to a `QuoinError`. It is reported as a defect, unless reinstalling Quoin would
+ * fix it.
+ */
 import { asError, QuoinError } from './errors.js';
 
 /** The message of `node-gyp-build`, which finds the binaries of packages. */
 const NO_BINARY = /No native build was found/;
 
-/** `doing`: what failed, as the beginning of the message. */
+/** `doing` describes what failed, and is prepended to the message. */
 export function unexpectedError(thrown: unknown, doing = ''): QuoinError {
   if (thrown instanceof QuoinError) return thrown;
   const error = asError(thrown);

@@ -12,12 +12,12 @@ function escaped(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
-/** For one line of a log, a table or a message. JSON keeps its value. */
+/** Escapes text for one line of a log, a table or a message. Escaped JSON still parses to the same value. */
 export function visibleLine(text: string): string {
   return text.replace(UNSEEN, escaped);
 }
 
-/** For text of several lines. */
+/** Like `visibleLine`, but keeps line feeds and tabs. */
 export function visibleLines(text: string): string {
   return text.replace(UNSEEN_WITHIN_LINES, escaped);
 }

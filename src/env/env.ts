@@ -1,5 +1,5 @@
 /**
- * The outside world as small interfaces: time, chance, disk and network.
+ * The outside world as small interfaces: time, randomness, disk and network.
  *
  * Everything below `src/api` and `src/cli` reaches the outside only through these, so that whole clusters of real nodes run
  * inside one process under a seed, with virtual time (see `sim/`). The lint run forbids the ambient equivalents (`Date.now`,
@@ -19,15 +19,15 @@ export interface Timer {
 
 /** Time. Wall time may jump; monotonic time never goes back. */
 export interface Clock {
-  /** Milliseconds since 1970 (an integer), as the machine believes. Use it for what users see: TTL, timestamps. */
+  /** Milliseconds since 1970 (an integer), according to the machine's clock. Use it for what users see: TTL, timestamps. */
   wallMs(): number;
   /** Milliseconds since an arbitrary origin, never decreasing, possibly fractional. Use it for all time-outs. */
   monotonicMs(): number;
   /** Runs `callback` once, `delayMs` or more from now. A real timer does not keep the process alive. */
   setTimer(delayMs: number, callback: () => void): Timer;
   /**
-   * Runs `callback` once, after the input callbacks of this turn of the event loop. So everything that arrived in one turn is
-   * gathered and then handled as one batch: one log entry, one frame for each peer, one write for each connection.
+   * Runs `callback` once, after the I/O callbacks of the current event loop iteration. Everything that arrived in one iteration
+   * is thus handled as one batch: one log entry, one frame for each peer, one write for each connection.
    */
   defer(callback: () => void): void;
   /**
@@ -48,7 +48,7 @@ export interface Watchdog {
   run(limitMs: number, work: () => void): WatchdogOutcome;
 }
 
-/** Chance. */
+/** A source of random numbers. */
 export interface Random {
   /** A float in [0, 1). */
   float(): number;
@@ -75,7 +75,7 @@ export interface DiskFile {
     parts: readonly Uint8Array[],
     callback: (error: Error | undefined) => void,
   ): void;
-  /** Makes everything written so far durable, blocking the event loop. Fast disks: cheaper than a thread hop. */
+  /** Makes everything written so far durable, blocking the event loop. On fast disks this is cheaper than using the thread pool. */
   syncBlocking(): void;
   /**
    * Makes everything written so far durable, off the event loop. `callback` gets the error when the sync failed (which is final:
@@ -105,7 +105,7 @@ export interface Disk {
   read(path: string): Buffer;
   /** Replaces a file so that after a crash it is the old one or the new one, whole and durable. */
   replace(path: string, bytes: Uint8Array): void;
-  /** `replace` off the event loop: a busy disk takes seconds for it. One call at a time for each path. */
+  /** Like `replace`, but off the event loop, because it can take seconds on a busy disk. Only one call per path may be in flight. */
   replaceInBackground(path: string, bytes: Uint8Array, callback: (error: Error | undefined) => void): void;
   remove(path: string): void;
   /** Moves a file to another path, replacing any file there, durably and atomically. */
@@ -114,15 +114,15 @@ export interface Disk {
   removeInBackground(path: string, callback: (error: Error | undefined) => void): void;
   removeDirectory(path: string): void;
   /**
-   * Marks that an existing file keeps as long as it exists, also when it is renamed or moved within its file system. A copy has
-   * other marks, except that an inode number may be used again once the original is removed: only `born ...` is reliable.
+   * Returns identifiers that an existing file keeps for its lifetime, even when it is renamed or moved within its file system. A
+   * copy has different ones, except that an inode number may be reused once the original is removed: only `born ...` is reliable.
    */
   marksOf(path: string): readonly string[];
-  /** Changes when the machine restarts, which loses everything that was written and not synced. '': the system does not tell. */
+  /** Returns an id that changes when the machine restarts (which loses all unsynced writes), or '' if the system provides none. */
   bootId(): string;
   /** Makes creations and removals in a directory durable. */
   syncDirectory(path: string): void;
-  /** Finds out off the event loop how much space there is at this path. Undefined: the system does not tell. */
+  /** Measures the space at this path off the event loop. The callback gets undefined if the system does not report it. */
   measureSpace(path: string, callback: (space: DiskSpace | undefined) => void): void;
   /**
    * Locks an existing directory for this process, until `release` or the end of the process. Throws DIRECTORY_IN_USE when a live
@@ -157,7 +157,7 @@ export interface LinkEvents {
   onOpen?(): void;
   /** One whole frame; the bytes belong to the receiver. */
   onFrame(frame: Buffer): void;
-  /** There is room again after `send` returned false. */
+  /** Called when the send buffer has drained after `send` returned false. */
   onDrain(): void;
   onClose(reason: LinkCloseReason): void;
 }
@@ -166,7 +166,10 @@ export interface LinkEvents {
 export interface Link {
   /** `host:port` of the other side as far as known. */
   readonly remoteAddress: string;
-  /** May messages of this node come over this link? Absent: there are no certificates to tell. */
+  /**
+   * Returns whether the link's certificate allows it to carry messages from this node. Absent if there are no certificates to
+   * check.
+   */
   readonly speaksFor?: (node: string) => boolean;
   /**
    * Queues one frame. Returns false when the sender should wait for `onDrain` (the frame is queued all the same).

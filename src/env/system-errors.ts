@@ -1,18 +1,21 @@
 /**
- * What the system's errors mean for work on files. Each library reports them in its own way: Node.js by name, or by number where
- * it has no name (EDQUOT); LMDB by number; RocksDB with the system's text.
+ * Classifies the operating system's errors for file operations. Each library reports them differently: Node.js by name, or by
+ * number where it has no name (EDQUOT); LMDB by number; RocksDB with the system's message.
  */
 import { type ErrorCode, QuoinError } from '../base/errors.js';
 
 export interface SystemError {
   readonly name: string;
-  /** Linux and macOS share most numbers; where they differ, the other system does not use the number for an error of file work. */
+  /**
+   * The errno values. Linux and macOS share most of them; where they differ, the other system does not use that value for a file
+   * error.
+   */
   readonly numbers: readonly number[];
   readonly code: Extract<ErrorCode, 'DISK_FULL' | 'DISK_FAILED'>;
   readonly reason: string;
   /** The system's own message, for libraries that pass on nothing else. */
   readonly text?: RegExp;
-  /** The same work may succeed later, once a person has freed space or restored permissions. */
+  /** The operation may succeed later, once an operator has freed space or restored permissions. */
   readonly mayPass?: true;
 }
 
@@ -80,7 +83,10 @@ export function systemErrorIn(message: string): SystemError | undefined {
   return SYSTEM_ERRORS.find(({ text }) => text?.test(message));
 }
 
-/** May the same write be tried again later? Does not apply to reads, nor to a sync: it is unknown which data a failed sync has dropped. */
+/**
+ * Returns whether the failed write may be retried later. Does not apply to reads, nor to a sync: it is unknown which data a
+ * failed sync has dropped.
+ */
 export function mayPass(error: unknown): error is QuoinError {
   if (!(error instanceof QuoinError)) return false;
   return (

@@ -1,9 +1,9 @@
 /**
- * The authority of a cluster: a directory with its certificate, its key, and a file for each join token. The node with this
- * directory signs the certificates of joining nodes, and renews all others.
+ * The certificate authority of a cluster: a directory with its certificate, its key, and a file for each join token. The node
+ * with this directory signs the certificates of joining nodes, and renews all others.
  *
  * Invariants:
- * - a token is valid for one node, until it expires. The same node may use it again for the same key, because an answer may be
+ * - a token is valid for one node, until it expires. The same node may use it again for the same key, because a response may be
  *   lost;
  * - a token that names no node admits a new one, and never one that the cluster knows.
  */
@@ -16,9 +16,9 @@ import { joinTokenText, newJoinToken } from './join-token.js';
 import { checkNameForCertificates, nodeUri } from './node-names.js';
 
 const AUTHORITY_DAYS = 3650;
-/** Certificates of nodes are renewed long before. */
+/** Validity of a node's certificate. It is renewed long before it expires. */
 const NODE_DAYS = 365;
-/** Prefix of the cluster's name. */
+/** The authority's name is this prefix followed by the cluster's name. */
 const AUTHORITY_NAME = 'Quoin cluster ';
 const LOOPBACK: readonly string[] = ['localhost', '127.0.0.1', '::1'];
 
@@ -95,14 +95,14 @@ export class Authority {
     return issueCertificate({ name: node, publicKey, validDays: NODE_DAYS, names }, this.#issuer);
   }
 
-  /** `node`: the only node that may use the token; it may be one that the cluster knows. */
+  /** Creates a join token. If `node` is given, only that node may use the token, and it may be one that the cluster already knows. */
   newToken(validMs: number, node?: string): string {
     const token = newJoinToken(this.certificate);
     this.#store(hashOf(token.secret), { expiresAtMs: Date.now() + validMs, node });
     return joinTokenText(token);
   }
 
-  /** Admits a new node, or throws with the reason for the refusal. `known`: ids of the cluster's nodes. */
+  /** Admits a new node, or throws an error with the reason for rejecting it. `known` lists the ids of the cluster's nodes. */
   admit(
     secret: Buffer,
     request: NodeRequest,
@@ -126,7 +126,7 @@ export class Authority {
     return { node, certificate };
   }
 
-  /** The first id of n1, n2, ... that no node has or has been promised. */
+  /** Returns the next id of the form n1, n2, ... after all that belong to a node or are reserved by a join token. */
   #freeId(known: readonly string[]): string {
     const promised = this.#all().flatMap(({ node = '', usedBy }) => [node, usedBy?.node ?? '']);
     const numbers = [...known, ...promised].map((id) => Number(/^n(\d{1,6})$/.exec(id)?.[1] ?? 0));

@@ -1,6 +1,6 @@
 /**
  * The TLS identity of a node: certificate, private key and trusted authorities, from the files that the configuration names.
- * Mismatches are refused here, with file and cause: otherwise clients and other nodes would only see closed connections.
+ * Mismatches are rejected here, with file and cause: otherwise clients and other nodes would only see closed connections.
  */
 import type { X509Certificate } from 'node:crypto';
 import { complaint, type NamedFile, readCertificates, readPrivateKey } from './pem.js';
@@ -16,9 +16,9 @@ export interface Credentials {
   /** In PEM: the certificate, and the intermediate ones up to the authority's own. */
   readonly chain: string;
   readonly key: string;
-  /** In PEM; undefined: no certificates are accepted. */
+  /** The trusted authorities, in PEM. Undefined: no certificates are accepted. */
   readonly authorities: readonly string[] | undefined;
-  /** When the certificate, or one that it depends on, expires: others refuse it from then on. */
+  /** When the certificate, or one that it depends on, expires. Others reject it from then on. */
   readonly expiresAtMs: number;
 }
 
@@ -66,7 +66,10 @@ function checkValidity(file: NamedFile, chain: readonly X509Certificate[], nowMs
   }
 }
 
-/** Throws CONFIG_INVALID. `prefix`: of the settings that name the files. */
+/**
+ * Reads and validates the TLS files; throws CONFIG_INVALID. `prefix` is the prefix of the settings that name the files, for error
+ * messages.
+ */
 export function readCredentials(files: TlsFiles, nowMs: number, prefix = 'security.tls.'): Credentials {
   const certFile: NamedFile = { setting: `${prefix}cert`, path: files.cert };
   const keyFile: NamedFile = { setting: `${prefix}key`, path: files.key };

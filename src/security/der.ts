@@ -44,12 +44,12 @@ export function bitString(bytes: Uint8Array, unusedBits = 0): Buffer {
   return element(TAG.bitString, Buffer.from([unusedBits]), bytes);
 }
 
-/** `[number]`: the meaning of the content depends on its position. */
+/** Encodes a context-specific tag `[number]`, whose meaning depends on where it occurs. */
 export function context(number: number, content: Uint8Array, isConstructed: boolean): Buffer {
   return element(CONTEXT + (isConstructed ? CONSTRUCTED : 0) + number, content);
 }
 
-/** `1.2.840.10045.4.3.2` */
+/** Encodes an object identifier such as `1.2.840.10045.4.3.2`. */
 export function objectIdentifier(dotted: string): Buffer {
   const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number);
   const bytes = [first * 40 + second];

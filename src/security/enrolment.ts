@@ -2,11 +2,11 @@
  * How a node gets its certificate from the cluster: over an encrypted connection to the port between nodes, marked for this
  * purpose (ALPN), with one line of JSON in each direction.
  *
- * - A new machine shows a join token. Before it sends anything it checks whether the other side has the authority that the token
+ * - A new machine presents a join token. Before it sends anything it checks whether the other side has the authority that the token
  *   names.
- * - A node that renews its certificate shows the present one, and gets one for the same names.
+ * - A node that renews its certificate presents its current one, and gets one for the same names.
  *
- * A node without the authority's key answers with the addresses of the others, and one of them signs.
+ * A node without the authority's key responds with the addresses of the others, and one of them signs.
  */
 import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -51,7 +51,7 @@ interface Refusal {
   readonly error: { readonly code: ErrorCode; readonly message: string; readonly remedy: string };
 }
 
-/** The answer of a node that does not sign: others may. */
+/** The response of a node that cannot sign certificates: the addresses of nodes to try instead. */
 interface Referral {
   readonly elsewhere: readonly string[];
 }
@@ -66,7 +66,7 @@ export interface ClusterNode {
 export interface EnrolmentHost {
   readonly authority: Authority | undefined;
   readonly clusterName: string;
-  /** Undefined: the node does not know the members of the cluster yet. */
+  /** Returns the cluster's nodes, or undefined if this node does not know them yet. */
   readonly nodes: () => readonly ClusterNode[] | undefined;
 }
 
@@ -74,7 +74,7 @@ export interface EnrolmentHost {
 function lineFrom(socket: Socket): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = '';
-    // A timeout for silence alone would let a line of single bytes take days.
+    // This is a deadline for the whole line: with only an idle timeout, a line sent byte by byte could take days.
     const deadline = setTimeout(() => socket.destroy(new Error('no answer')), PATIENCE_MS).unref();
     const take = (chunk: Buffer): void => {
       text += String(chunk);
@@ -101,14 +101,17 @@ function publicKeyIn({ publicKey }: Request): KeyObject {
   return key;
 }
 
-/** Text that is not a host could be a URI, and name another node. */
+/** Validates a host name or address. Any other text could be a URI that names another node in the certificate. */
 function hostIn(text: string): string {
   const host = normalHost(text);
   if (host !== undefined) return host;
   throw new QuoinError('WRONG_ARGUMENTS', `'${text}' is not a valid host name or address`);
 }
 
-/** Refuses hosts of other nodes, unless the connection comes from that host too: clients recognize a node by its host. */
+/**
+ * Rejects hosts that belong to other nodes, unless the connection also comes from that host, because clients identify a node by
+ * its host.
+ */
 function checkHosts(
   hosts: readonly string[],
   known: readonly ClusterNode[],
@@ -235,7 +238,7 @@ async function enrol(
 ): Promise<Enrolled> {
   const addresses = [...contacts];
   let failure: QuoinError | undefined;
-  // The list grows by the nodes that earlier answers name.
+  // The list grows by the nodes that earlier responses name.
   for (const address of addresses) {
     const answer = await ask(address, options, request).catch((error: unknown) => {
       if (!(error instanceof QuoinError)) throw error;
@@ -261,7 +264,7 @@ export interface TokenEnrolment {
   readonly publicKey: string;
   /** Undefined: the cluster chooses an id. */
   readonly node: string | undefined;
-  /** Undefined: the address from which this machine reaches the cluster. */
+  /** The host to name in the certificate. Undefined: the address from which this machine reaches the cluster. */
   readonly host: string | undefined;
 }
 
@@ -288,7 +291,7 @@ async function localAddress(address: string, ca: string): Promise<string> {
   return own.replace(/^::ffff:/, '');
 }
 
-/** Gets a new certificate for a node that shows its present one (`identity`). */
+/** Gets a new certificate for a node that authenticates with its current one (`identity`). */
 export function enrolAgain(
   contacts: readonly string[],
   identity: SecureContextOptions,

@@ -43,7 +43,7 @@ const KEY_ID_BYTES = 20;
 /** Bits of the key usage: signing certificates and lists of revoked ones; signing handshakes. */
 const SIGNS_CERTIFICATES = bitString(Buffer.from([0b0000_0110]), 1);
 const SIGNS_HANDSHAKES = bitString(Buffer.from([0b1000_0000]), 7);
-/** Allows for clocks that differ. */
+/** Certificates are backdated by this much to allow for clock skew. */
 const BACKDATED_MS = 3_600_000;
 const DAY_MS = 24 * 3_600_000;
 
@@ -57,9 +57,9 @@ export interface CertificateRequest {
   readonly name: string;
   readonly publicKey: KeyObject;
   readonly validDays: number;
-  /** Host names, addresses and URIs. Absent: the certificate signs others. */
+  /** Host names, addresses and URIs. Absent: the certificate is a CA certificate. */
   readonly names?: readonly string[];
-  /** Default: false, for clients and servers. */
+  /** Restricts the certificate to client authentication. By default it is valid for both clients and servers. */
   readonly isForClientsOnly?: boolean;
   /** Beginning of the validity; default: now. */
   readonly fromMs?: number;

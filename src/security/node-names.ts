@@ -34,7 +34,7 @@ export function nodeUri(clusterName: string, node: string): string {
 const LABEL = /^.{1,63}$/;
 
 /**
- * Throws CONFIG_INVALID for a cluster that certificates cannot name: its name is the host of a URI, and Go's libraries refuse the
+ * Throws CONFIG_INVALID for a cluster that certificates cannot name: its name is the host of a URI, and Go's libraries reject the
  * whole certificate when that is not a valid DNS name.
  */
 export function checkNameForCertificates(clusterName: string): void {
@@ -45,7 +45,7 @@ export function checkNameForCertificates(clusterName: string): void {
   );
 }
 
-/** Was this certificate issued to a node by an authority of Quoin? */
+/** Returns whether Quoin's own certificate authority issued this certificate to a node. */
 export function isMadeHere(certificate: X509Certificate): boolean {
   return alternativeNames(certificate).some((name) => name.startsWith(NODE_URI));
 }
@@ -55,7 +55,7 @@ export function hostsNamedBy(certificate: X509Certificate): readonly string[] {
   return alternativeNames(certificate).flatMap((name) => /^(?:DNS|IP Address):(.*)$/.exec(name)?.[1] ?? []);
 }
 
-/** Ids of nodes of this cluster; empty when the certificate is not a node's. */
+/** Returns the ids of the nodes of this cluster that the certificate names. The set is empty if it is not a node's certificate. */
 export function nodesNamedBy(certificate: X509Certificate, clusterName: string): ReadonlySet<string> {
   if (!isFor(SERVER_AUTHENTICATION, certificate)) return new Set();
   const names = alternativeNames(certificate);
@@ -69,7 +69,7 @@ export function nodesNamedBy(certificate: X509Certificate, clusterName: string):
   return new Set(commonName === undefined ? hosts : [...hosts, commonName]);
 }
 
-/** Why other nodes would refuse this certificate for this node; undefined: they accept it. */
+/** Returns why other nodes would reject this certificate for this node, or undefined if they would accept it. */
 export function unfitnessFor(
   node: string,
   clusterName: string,

@@ -52,15 +52,18 @@ export interface NodeTlsOptions {
   readonly lookMs?: number;
 }
 
-/** Long enough for some attempts, but short, because a restarted node may speak TLS now. */
+/**
+ * How long a node that may not speak TLS is dialled without it: long enough for a few attempts, but short, because it may restart
+ * with TLS.
+ */
 const PLAIN_MS = 2000;
 const RENEWED_AT_SHARE = 2 / 3;
-/** An expiry is announced this long before, or in the last part of a short lifetime. */
+/** Expiry warnings begin this long before the expiry, or in the last `NOTICE_SHARE` of the lifetime if that is shorter. */
 const MOST_NOTICE_MS = 30 * 24 * 3_600_000;
 const NOTICE_SHARE = 1 / 6;
 /** The protocol of gRPC clients and of nodes in the handshake (ALPN). */
 const HTTP2 = 'h2';
-/** An error code like OpenSSL's codes for refused certificates. */
+/** An error code in the style of OpenSSL's codes for rejected certificates. */
 const FOREIGN = 'CERT_OF_NO_NODE';
 const NOBODY: ReadonlySet<string> = new Set();
 
@@ -104,7 +107,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
     });
   }
 
-  /** When the certificate expires: others refuse it from then on. */
+  /** When the certificate expires. Others reject it from then on. */
   get expiresAtMs(): number {
     return this.#credentials.expiresAtMs;
   }
@@ -121,7 +124,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
     ];
   }
 
-  /** The renewal is months away, so the operator is told now that it would fail. */
+  /** Warns if renewal would fail for lack of write access. Renewal may be months away, so the operator is told in advance. */
   #renewalWarnings(): readonly string[] {
     if (this.#findRenewedName() === undefined) return [];
     const directory = dirname(this.#options.configuration.cert);
@@ -133,7 +136,10 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
     }
   }
 
-  /** Returns the node that the certificate names, unless it is from elsewhere and so is renewed by its issuer. */
+  /**
+   * Returns the node that the certificate names, if Quoin renews the certificate. Returns undefined for one from elsewhere, which
+   * its issuer renews.
+   */
   #findRenewedName(): string | undefined {
     const { configuration, clusterName } = this.#options;
     const { certificate } = this.#credentials;
@@ -177,7 +183,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
     return this.#credentials;
   }
 
-  /** Reads the files again. False: they cannot be used, and the previous certificate stays. */
+  /** Reads the files again. Returns false if they cannot be used; the previous certificate then stays in use. */
   reload(): boolean {
     const { logger } = this.#options;
     try {
@@ -206,8 +212,8 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
   }
 
   /**
-   * Secures the port between nodes. Nodes show their certificates here. Clients need none unless it is required, and neither does
-   * a machine that asks for its first one.
+   * Secures the port between nodes. Nodes present their certificates here. Clients need none unless it is required, and neither
+   * does a machine that asks for its first one.
    */
   protectPeers(serve: AcceptConnection): AcceptConnection {
     const refuse = (socket: Socket): void => void socket.destroy();

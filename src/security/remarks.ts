@@ -1,8 +1,11 @@
-/** Limits repeated log lines, for example about a refused client: each text is logged once per period. */
+/** Limits repeated log lines, for example about a rejected client: each text is logged once per period. */
 import type { LogFields, Logger } from '../base/logger.js';
 
 const PAUSE_MS = 60_000;
-/** A client that finds more different ways to be refused within a minute does not get a line for each. */
+/**
+ * Maximum number of distinct lines logged in one period, so that a client cannot flood the log by being rejected in many
+ * different ways.
+ */
 const MOST_REMEMBERED = 100;
 
 export class Remarks {

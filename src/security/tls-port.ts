@@ -5,8 +5,8 @@
  * can share a port, and a client that uses the wrong one gets an explanation.
  *
  * Invariants:
- * - a connection that sends nothing, or does not finish its handshake, ends after ten seconds. Only where TLS is optional a
- *   silent one is served instead: connection pools connect long before they send;
+ * - a connection that sends nothing, or does not finish its handshake, ends after ten seconds. If TLS is optional, a silent
+ *   connection is served instead, because connection pools connect long before they send;
  * - new certificates apply to new connections, and existing ones continue.
  */
 import type { X509Certificate } from 'node:crypto';
@@ -18,16 +18,16 @@ import type { PortOptions } from '../base/connection-security.js';
 const HANDSHAKE = 0x16;
 const PATIENCE_MS = 10_000;
 
-/** The same name for an accepted connection and for the encrypted one on top of it. */
+/** Returns a key that is the same for an accepted connection and for the TLS connection on top of it. */
 const nameOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`;
 
 export interface TlsPortOptions extends PortOptions {
   readonly context: SecureContextOptions;
-  /** Are clients asked for a certificate, and do they need a valid one of the authority? */
+  /** Whether clients are asked for a certificate, and whether they need a valid one from the authority. */
   readonly clientCertificates: 'ignored' | 'wanted' | 'required';
   /** Connections without TLS are served too. */
   readonly isOptional: boolean;
-  /** Called when a client was refused. */
+  /** Called when a client was rejected. */
   readonly refused: (socket: Socket, reason: string) => void;
 }
 
@@ -52,7 +52,7 @@ export class TlsPort {
   readonly #server: Server;
   /** Connections that are not passed on to their protocol yet; by name. */
   readonly #arriving = new Map<string, Socket>();
-  /** The names of clients that may close their sending side and still get their answers. */
+  /** The names of clients that may half-close their connection and still get their responses. */
   readonly #halfOpen = new Set<string>();
   #isClosed = false;
 
@@ -62,7 +62,7 @@ export class TlsPort {
     this.#server = createServer({
       ...context,
       requestCert: clientCertificates !== 'ignored',
-      // The connection is accepted first, so that a refused client can be told the reason.
+      // The connection is accepted first, so that a rejected client can be told the reason.
       rejectUnauthorized: false,
       handshakeTimeout: PATIENCE_MS,
       ...(protocols === undefined ? {} : { ALPNProtocols: [...protocols] }),

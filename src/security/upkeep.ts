@@ -19,14 +19,14 @@ export interface UpkeepOptions {
   readonly reload: () => void;
   /** Gets a new certificate when it is time for one; rejects when it cannot get any. */
   readonly renew: () => Promise<void>;
-  /** Warnings about the present certificate. */
+  /** Returns warnings about the current certificate. */
   readonly warnings: () => readonly string[];
   readonly logger: Logger;
   /** Shorter interval for tests. */
   readonly lookMs?: number;
 }
 
-/** A text that changes when the file is changed or replaced; a missing file has a state too. */
+/** Returns a string that changes when the file is modified or replaced. It is empty for a missing file. */
 async function stateOf(path: string): Promise<string> {
   const found = await stat(path).catch(() => undefined);
   return found === undefined ? '' : `${found.dev}:${found.ino}:${found.mtimeMs}:${found.size}`;
@@ -45,7 +45,7 @@ export class Upkeep {
     this.#timers = [
       setInterval(() => void this.#look(), lookMs).unref(),
       setInterval(() => void this.#care(), CARE_MS).unref(),
-      // By then the other nodes are running.
+      // The first renewal check is delayed until the other nodes are likely to be running.
       setTimeout(() => void this.#care(), 12 * lookMs).unref(),
     ];
     void this.#look();

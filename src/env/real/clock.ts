@@ -31,7 +31,7 @@ class RealTimer implements Timer {
     return setTimeout(() => this.#fire(), delayMs).unref();
   }
 
-  /** The timer may still fire early when its turn of the event loop was already long when it was set. */
+  /** A timer can still fire early if it was set late in a long event loop iteration; it then waits for the remainder. */
   #fire(): void {
     const remainingMs = this.#dueMs - performance.now();
     if (remainingMs > 0) this.#handle = this.#wait(remainingMs);
@@ -56,14 +56,14 @@ export class RealClock implements Clock {
   }
 
   /**
-   * One `setImmediate` for all callbacks of a turn: it runs after the turn's input, and after the HTTP/2 sessions have handed
-   * their frames to the sockets, so that a deferred callback that blocks does not delay frames already sent.
+   * Uses one `setImmediate` for all callbacks of a loop iteration. It runs after the iteration's I/O, and after the HTTP/2
+   * sessions have handed their frames to the sockets, so a deferred callback that blocks does not delay frames already sent.
    */
   defer(callback: () => void): void {
     if (this.#deferred.push(callback) === 1) setImmediate(this.#runDeferred);
   }
 
-  /** A microtask: it runs after everything that waits for `process.nextTick`, such as answers of the HTTP server. */
+  /** Uses a microtask, which runs after everything queued with `process.nextTick`, such as responses of the HTTP server. */
   soon(callback: () => void): void {
     queueMicrotask(callback);
   }

@@ -38,7 +38,7 @@ const ATTEMPTS = 16;
 /** The fourth line of a file whose holder had the kernel's lock. */
 const KERNEL_MARK = 'kernel';
 
-/** Places of fields of `/proc/PID/stat` behind the command's name: state (field 3) and start time (field 22). */
+/** Positions of fields in `/proc/PID/stat`, counted after the command name: state (field 3) and start time (field 22). */
 const STATE = 0;
 const START = 19;
 
@@ -48,7 +48,7 @@ function statOf(pid: number): readonly string[] {
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
 
-/** Boot and start time of a process; '' where the system does not tell. */
+/** Returns the boot id and the start time of a process, or '' if the system does not report them. */
 function startOf(pid: number): string {
   try {
     return `${readBootId()}/${statOf(pid)[START] ?? ''}`;
@@ -57,7 +57,7 @@ function startOf(pid: number): string {
   }
 }
 
-/** Has the process ended, and its parent not reaped it yet? */
+/** Returns whether the process is a zombie: it has exited, but its parent has not reaped it yet. */
 function hasEnded(pid: number): boolean {
   try {
     // The first thread may end before the others, which may still be writing.

@@ -1,7 +1,7 @@
 /**
  * Measures the space of a file system. The system counts it in blocks of the size `frsize`, not `bsize`: on mounts such as
- * virtiofs `bsize` is a hundred times as large. Only recent versions of Node.js give `frsize`. With older ones the command `stat`
- * (coreutils, BusyBox) tells it on Linux, once for each path; on other systems the two are equal, which is also assumed where
+ * virtiofs `bsize` is a hundred times as large. Only recent versions of Node.js report `frsize`. With older ones the command `stat`
+ * (coreutils, BusyBox) reports it on Linux, once for each path; on other systems the two are equal, which is also assumed where
  * there is no such command.
  */
 import { execFile } from 'node:child_process';
@@ -15,7 +15,7 @@ export class DiskSpaceMeter {
   /** Block size by path. */
   readonly #blockBytes = new Map<string, number>();
 
-  /** Calls back with undefined when the system does not tell. */
+  /** Calls back with undefined if the system does not report the space. */
   measure(path: string, callback: (space: DiskSpace | undefined) => void): void {
     statfs(path, (error, found) => {
       if (error !== null) {

@@ -189,7 +189,7 @@ export class RealDisk implements Disk {
   makeDirectory(path: string): void {
     const missing: string[] = [];
     for (let wanted = resolve(path); !existsSync(wanted); wanted = dirname(wanted)) missing.push(wanted);
-    // Node.js's own recursive creation never ends where a parent refuses directories (`/proc`).
+    // Node.js's own recursive mkdir loops forever if the parent does not allow new directories (as in `/proc`).
     for (const one of missing.reverse()) {
       try {
         mkdirSync(one);

@@ -10,14 +10,17 @@ import { ByteReader, DecodeError } from '../../base/bytes.js';
 const PAYLOAD_TAG = 0x0a;
 const EMPTY = Buffer.alloc(0);
 
-/** The encoded message, after `roomBytes` bytes that the caller fills. */
+/** Returns the encoded message, preceded by `roomBytes` bytes for the caller to fill. */
 export function encodeFrame(payload: Uint8Array, roomBytes: number): Buffer {
   const message = encodeFrameStart(payload.length, roomBytes, payload.length);
   message.set(payload, message.length - payload.length);
   return message;
 }
 
-/** The bytes before a payload of `length` bytes, between `roomBytes` and `spareBytes` that the caller fills. */
+/**
+ * Encodes the prefix for a payload of `length` bytes, leaving `roomBytes` before it and `spareBytes` after it for the caller to
+ * fill.
+ */
 export function encodeFrameStart(length: number, roomBytes: number, spareBytes = 0): Buffer {
   let prefix = roomBytes + 2;
   for (let rest = length; rest >= 0x80; rest >>>= 7) prefix++;

@@ -3,7 +3,7 @@
  *
  * - a status that sends clients to other nodes when the node stops. The library itself cancels their calls, which looks as if the
  *   clients had done so;
- * - an end without failed calls: clients are sent away first, and the calls that were taken are answered;
+ * - graceful shutdown: clients get GOAWAY first, and the calls already accepted are answered;
  * - a bound on the bytes of all partly received messages. The library bounds each message separately, and a thousand clients may
  *   send one at a time;
  * - windows (RFC 9113, 5.2) that let large values arrive in fewer round trips than the 64 KiB of the protocol's default.
@@ -24,11 +24,11 @@ type EndOfCall = Parameters<ServerInterceptingCall['sendStatus']>[0];
 
 export interface OpenCalls {
   readonly intercept: ServerInterceptor;
-  /** Whether a call with one request and one reply waits for its answer. Streams may last as long as their clients want. */
+  /** Whether a unary call is waiting for its response. Streams do not count, since they last as long as their clients want. */
   readonly isAnswering: boolean;
   /**
-   * Tells all clients to send further calls elsewhere (GOAWAY), and returns whether there are any. Their connections stay open: a client that
-   * finds its connection closed before it has read this cannot know which calls were taken.
+   * Tells all clients to send further calls elsewhere (GOAWAY), and returns whether any client is connected. The connections stay
+   * open: a client whose connection closes before it has read the GOAWAY cannot know which calls were accepted.
    */
   sendAway(): boolean;
   /** Ends all calls because the node stops. Answers that were already sent still arrive. */
@@ -42,8 +42,8 @@ function refusal(code: status, quoinCode: ErrorCode, details: string): EndOfCall
 }
 
 /**
- * Refuses a call that arrives after the clients were sent away. GOAWAY names the last call that was taken, and clients repeat later ones
- * elsewhere by themselves (RFC 9113, 8.7), so this one must never start.
+ * Rejects a call that arrives after GOAWAY was sent. GOAWAY names the last accepted call, and clients automatically retry later
+ * ones elsewhere (RFC 9113, 8.7), so this one must never start.
  */
 function refuse(call: Parameters<ServerInterceptor>[1], stream: ServerHttp2Stream): ServerInterceptingCall {
   stream.close(constants.NGHTTP2_REFUSED_STREAM);

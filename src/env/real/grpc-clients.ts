@@ -28,7 +28,7 @@ if (process.env.GRPC_VERBOSITY === undefined) setLogVerbosity(logVerbosity.NONE)
 
 const serialize = (frame: Uint8Array): Buffer => encodeFrame(frame, 0);
 
-/** The library's limit is set for the larger messages of the other methods. */
+/** Enforces the size limit for peer messages, since the library's limit is set for the larger messages of the other methods. */
 function deserialize(message: Buffer): Buffer {
   if (message.length > LIMITS.maxPeerMessageBytes)
     throw new DecodeError(`a frame of ${message.length} bytes is too large`);
@@ -51,14 +51,17 @@ export type AcceptStream = (remoteAddress: string, stream: FrameStream) => GrpcS
 /** Adds services to the server before its first client is served. Returns the interceptor that each call passes first. */
 export type AddServices = (server: Server) => ServerInterceptor;
 
-/** Calls of one connection at a time; the client holds back further ones. */
+/** Maximum number of concurrent calls per connection; the client queues further ones. */
 const MAX_CONCURRENT_CALLS = 1000;
 /** How long calls may take to finish when the node stops. */
 const CLOSE_GRACE_MS = 500;
-/** How long a node that is about to stop waits for the answers to its calls. */
+/** How long a node that is about to stop waits for in-flight calls to be answered. */
 const DRAIN_MS = 2000;
 const DRAIN_POLL_MS = 5;
-/** The time that clients get to read that they are sent away. Node.js reads no more of an idle connection then, so their answer cannot be awaited. */
+/**
+ * How long clients get to read the GOAWAY. Node.js stops reading an idle connection after sending it, so their response cannot be
+ * awaited.
+ */
 const NOTICE_MS = 500;
 
 export class GrpcClientServer {
@@ -91,7 +94,7 @@ export class GrpcClientServer {
     this.#injector.injectConnection(socket);
   }
 
-  /** Sends clients to other nodes. Resolves when the calls in flight are answered, or their time is over. */
+  /** Sends clients to other nodes. Resolves when the calls in flight are answered or the drain timeout expires. */
   async drain(): Promise<void> {
     const deadline = performance.now() + DRAIN_MS;
     if (this.#calls.sendAway()) await delay(NOTICE_MS);

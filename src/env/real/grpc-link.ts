@@ -2,8 +2,8 @@
  * One link over one gRPC bidirectional stream; the same for the dialling and the accepting side.
  *
  * Invariants: events come only between opening and the first of `close()` and `onClose`; frames sent after that are dropped (they
- * could not arrive anyway). A frame counts against the link's room until the kernel has taken it: so the sender notices a peer
- * that does not read, however large the frames are.
+ * could not arrive anyway). A frame counts against the link's buffer limit until the kernel has taken it: so the sender notices a
+ * peer that does not read, however large the frames are.
  */
 import { returnFrameBuffer } from '../../base/frame-buffers.js';
 import { LIMITS } from '../../base/limits.js';
@@ -93,8 +93,8 @@ export class GrpcLink implements Link {
     }
     if (!this.#wantsDrain || this.#unsentBytes > LIMITS.peerHighWaterBytes / 2) return;
     this.#wantsDrain = false;
-    // Waits for the next turn: on one machine the kernel takes frames as fast as the peer reads them, so one busy link would keep
-    // all others from their turn.
+    // Waits for the next loop iteration: on a single machine the kernel accepts frames as fast as the peer reads them, so one
+    // busy link would starve all others.
     setImmediate(() => {
       if (!this.#closed) this.#events?.onDrain();
     });

@@ -4,7 +4,7 @@
  *
  * Invariants: one `dial` is one attempt; every dialled link ends in exactly one `onClose`, or in its owner's `close()`. When a
  * process dies the kernel closes its sockets, which is reported as `reset` at once. A silent process whose connection still
- * exists (stopped, paging, in a long turn of its event loop) gets the keepalive time of `grpc-stream.ts` before it counts as
+ * exists (stopped, paging, in a long event loop iteration) gets the keepalive time of `grpc-stream.ts` before it counts as
  * gone.
  */
 import { createServer, type Server, type Socket } from 'node:net';
@@ -60,7 +60,7 @@ class GrpcListener implements Listener {
   readonly #sockets = new Set<Socket>();
   readonly #offer: ClientOffer | undefined;
   readonly #security: PeerSecurity | undefined;
-  /** The server for clients other than nodes, once there has been one. */
+  /** The server for clients other than nodes, loaded when the first such client connects. */
   #clientServer: Promise<GrpcClientServer> | undefined;
   /** Open connections of clients other than nodes. */
   #clients = 0;
@@ -230,11 +230,11 @@ class GrpcListener implements Listener {
 export interface ClientOffer {
   /** Called when the first such client connects. */
   readonly loadServices: () => Promise<AddServices>;
-  /** Further connections are refused. */
+  /** Connections beyond this number are rejected. */
   readonly maxConnections: number;
   /** Connections without a call for this long are closed. Absent: never. */
   readonly idleTimeoutMs?: number | undefined;
-  /** False: there are too many connections from this address. Absent: they are not counted. */
+  /** Counts a new connection, and returns false if its address has too many. If absent, connections are not counted per address. */
   readonly enter?: ((socket: Socket) => boolean) | undefined;
 }
 
@@ -256,7 +256,10 @@ export class GrpcNetwork implements Network {
     return listener;
   }
 
-  /** Sends clients other than nodes away, and lets their calls finish. Links between nodes stay open, because the calls need them. */
+  /**
+   * Sends GOAWAY to clients other than nodes, and lets their calls finish. Links between nodes stay open, because the calls need
+   * them.
+   */
   async drainClients(): Promise<void> {
     await this.#listener?.drainClients();
   }

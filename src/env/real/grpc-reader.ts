@@ -67,7 +67,7 @@ export class GrpcReader {
   #flags = 0;
   #stream = 0;
   #lengthBytes = 0;
-  /** Bytes of the present DATA frame that have not been read yet. */
+  /** Bytes of the current DATA frame that have not been read yet. */
   #dataLeftBytes = 0;
   /** Length of the message being read; -1: a message header comes next. */
   #messageBytes = -1;

@@ -61,7 +61,7 @@ export interface GrpcStreamEvents {
   onEnd(reason: LinkCloseReason): void;
 }
 
-/** A message for which the other side's windows had no room. */
+/** A message that is queued because the other side's flow control windows are exhausted. */
 interface HeldMessage {
   rest: Buffer;
   readonly written: () => void;
@@ -126,7 +126,10 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
     this.#sendHeld();
   }
 
-  /** Writes headers and frame in one write, but not in one buffer. False: the other side has no room for it now. */
+  /**
+   * Writes headers and frame in one write without copying them into one buffer. Returns false if the other side cannot accept the
+   * frame now.
+   */
   #writeUncopied(frame: Uint8Array, written: () => void): boolean {
     const start = encodeFrameStart(frame.length, HEADERS_BYTES);
     const lengthBytes = start.length - FRAME_HEADER_BYTES + frame.length;
@@ -154,7 +157,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
     this.#socket.destroy();
   }
 
-  /** The payload that fits into the next frame. */
+  /** Returns how many payload bytes fit into the next frame. */
   #roomBytes(): number {
     return Math.min(this.#frameBytes, this.#connectionWindow, this.#streamWindow);
   }
@@ -169,7 +172,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
     this.#streamWindow -= lengthBytes;
   }
 
-  /** Sends held frames as far as there is room now, and then the end of the stream if it is due. */
+  /** Sends queued frames as far as the flow control windows allow, and then the end of the stream if it is due. */
   #sendHeld(): void {
     for (let first = this.#held[0]; first !== undefined; first = this.#held[0]) {
       const lengthBytes = Math.min(first.rest.length, this.#roomBytes());
@@ -254,7 +257,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
     }
   }
 
-  /** Takes over the other side's settings. */
+  /** Applies the other side's settings. */
   #adopt(payload: Buffer): void {
     if (payload.length % 6 !== 0) throw new DecodeError('a setting must have 6 bytes');
     for (let at = 0; at < payload.length; at += 6) {
@@ -279,7 +282,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
     else this.#sendHeld();
   }
 
-  /** The received bytes are not a stream of this kind, or too large. Further bytes are read and dropped, so that the refusal arrives. */
+  /** Rejects input that is malformed or too large. Further bytes are read and dropped, so that the reset reaches the other side. */
   #refuse(): void {
     this.#finish('rejected');
     this.#socket.end(resetStream(RESET.internal));

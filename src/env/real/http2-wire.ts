@@ -125,7 +125,7 @@ export const CLIENT_OPENING = Buffer.concat([
   ]),
 ]);
 
-/** The accepting side's answer: the stream is accepted. */
+/** The accepting side's response, which accepts the stream. */
 export const SERVER_OPENING = Buffer.concat([
   settings(WIDE),
   SETTINGS_ACK,
@@ -133,8 +133,8 @@ export const SERVER_OPENING = Buffer.concat([
   headers(0, [Buffer.of(STATUS_200), GRPC]),
 ]);
 
-/** The end of the accepting side: status OK. */
+/** The trailers with which the accepting side ends the stream: status OK. */
 export const TRAILERS = headers(END_STREAM, [literal('grpc-status', '0')]);
 
-/** Do these response headers say `:status: 200`? The first field is the status, and 200 is in the static table. */
+/** Returns whether the response headers contain `:status: 200`. The status is the first field, and 200 is in the static table. */
 export const isAccepted = (headerBlock: Buffer): boolean => headerBlock[0] === STATUS_200;

@@ -1,4 +1,4 @@
-/** The real outside world: the machine's clock, chance and disk, and gRPC between nodes. */
+/** The real environment: the machine's clock, randomness and disk, and gRPC between nodes. */
 import type { PeerSecurity } from '../../base/connection-security.js';
 import type { Env } from '../env.js';
 import { RealClock } from './clock.js';

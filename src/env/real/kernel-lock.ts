@@ -18,7 +18,7 @@ const PLATFORMS_THAT_LOCK_ON_OPENING: ReadonlySet<NodeJS.Platform> = new Set([
   'freebsd',
   'openbsd',
 ]);
-/** The node still starts when a file server does not answer. */
+/** Timeout for the `flock` command, so that the node still starts when a file server does not respond. */
 const TIMEOUT_MS = 10_000;
 /** The descriptor's number in the command that locks it. */
 const INHERITED = 3;

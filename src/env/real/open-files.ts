@@ -24,7 +24,7 @@ function openFileLimit(): number {
   try {
     text = /^Max open files\s+(\S+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
   } catch {
-    // Without /proc a shell can tell: it inherits the limit.
+    // Without /proc, ask a shell, which inherits the limit.
     text = spawnSync('sh', ['-c', 'ulimit -n'], { encoding: 'utf8' }).stdout?.trim();
   }
   const limit = Number(text);
@@ -44,7 +44,7 @@ export function descriptorBounds(): DescriptorBounds {
   return bounds;
 }
 
-/** Number of further client connections that there is room for now. */
+/** Returns how many more client connections can be opened now. */
 export function roomForClients(): number {
   let open = USUALLY_OPEN;
   try {

@@ -1,5 +1,5 @@
 /**
- * Collects garbage once the process has become quiet. V8 itself does so only when it needs room: after a busy time an idle node
+ * Collects garbage once the process has become quiet. V8 itself does so only when it needs space: after a busy period an idle node
  * would keep its grown young generation and all unreferenced buffers for as long as it is not used.
  *
  * It needs the flag `--expose-gc`, which `quoin up` gives its nodes.

@@ -1,5 +1,5 @@
 /**
- * Makes the names in a directory durable. Windows can only flush files, and Node.js answers EPERM for a directory; NTFS keeps its
+ * Makes the names in a directory durable. Windows can only flush files, and Node.js returns EPERM for a directory; NTFS keeps its
  * own journal of names.
  */
 import { closeSync, fsyncSync, openSync } from 'node:fs';
