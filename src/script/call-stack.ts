@@ -1,7 +1,7 @@
 /**
- * The calls of the running script, and its errors.
+ * The call stack of the running script, and the errors that it raises.
  *
- * *Words* are what the calls take of the stack. The compiler keeps each JavaScript frame within a small multiple of its words
+ * Stack use is counted in *words*. The compiler keeps each JavaScript frame within a small multiple of its words
  * (`scope.ts`), so that a counted run overflows by this count, at the same depth on every replica, before V8's stack is full.
  *
  * Invariants: one script runs at a time; an error that is not a `LuaError` ends it, and `pcall` does not catch it.
@@ -10,35 +10,35 @@ import { type Budget, Meter, type TimeLimit } from './meter.js';
 import { LuaTable } from './table.js';
 import { all, first, LuaError, type LuaFunction, type LuaResult, type LuaValue, typeName } from './values.js';
 
-/** The stack of a counted run: some 400 kB, of the megabyte that a thread has at least. */
+/** The stack size of a counted run, in words: about 400 kB of the megabyte or more that a thread has. */
 const MAX_WORDS = 50_000;
 /** A timed run may use all of V8's stack, up to the 20,000 calls that Lua allows. */
 const MAX_TIMED_WORDS = 480_000;
 /**
- * Level 1 counts no words for the arguments of a call by the library, such as those of `pcall`. More of them than this overflow
- * the stack of Quoin 0.3, so a limit here changes no result.
+ * Level 1 counts no stack words for the arguments of a call made by the library, such as those of `pcall`. More arguments than
+ * this overflow the stack in Quoin 0.3, so this limit changes no result.
  */
 const MAX_CALLBACK_ARGUMENTS = 63_000;
 /** Past this many words the stack is probed before a command runs. */
 const WORDS_WITHOUT_PROBE = 8_000;
 /** Passed as arguments, these take more of the stack than any command does. */
 const PROBE = new Array<undefined>(10_000).fill(undefined);
-/** Words for a call of the library, which calls back. */
+/** The stack words charged when the library calls back into a script. */
 const LIBRARY_WORDS = 100;
-/** For a call by the library or for a metatable. */
+/** The steps charged for a call made by the library, or for a call of a metamethod. */
 const STEPS_OF_CALLBACK = 10;
-/** For an error that is caught. */
+/** The steps charged for catching an error. */
 const STEPS_OF_ERROR = 500;
-/** Most values that `unpack` returns, and that a call takes from a list, at level 1. */
+/** At level 1, the maximum number of values that `unpack` returns and that a call takes from a list. */
 const MAX_VALUES_AT_LEVEL_1 = 7_900;
 /** From level 2 on `unpack` has Lua's limit, and a call can take its results beside other arguments. */
 const MAX_RESULTS = 7_999;
 const MAX_ARGUMENTS = 32_000;
-/** In place of a place in a script: the library. */
+/** The place number of calls that the library makes, which have no position in a script. */
 export const IN_LIBRARY = -1;
 const PLACES_OF_CHUNK = 2 ** 20;
 
-/** Where an operation is in a script, and the names of what it works on, for errors. */
+/** The source position of an operation and the names of its operands, for error messages. */
 export interface Place {
   readonly line: number;
   readonly names: readonly (string | undefined)[];
@@ -73,12 +73,12 @@ interface PendingCall {
 }
 
 export class CallStack extends Meter {
-  /** What is left of the stack. */
+  /** The stack words that are still free. */
   words = 0;
   /** Depth of calls between functions of scripts. */
   level = 0;
   strings: LuaTable | undefined;
-  /** The number that the next operation without a place of its own has: of the latest call at each level. */
+  /** For each call depth, the place number of the latest call. Operations that have no place of their own use it. */
   readonly #places: number[] = [];
   readonly #chunks: Chunk[] = [];
 
@@ -88,7 +88,7 @@ export class CallStack extends Meter {
   #tailLevel = NO_LEVEL;
   #pending: PendingCall | undefined;
 
-  /** Forgets all of the last script: nothing that it did may show in the next one. */
+  /** Resets all state, so that nothing that the previous script did is visible to the next one. */
   restart(chunk: Chunk, { level, budget, timeLimit }: RunOptions): void {
     this.setLimits(budget, timeLimit);
     this.clusterLevel = level;
@@ -148,7 +148,7 @@ export class CallStack extends Meter {
     return chunk === undefined || place === undefined ? undefined : { chunk, place };
   }
 
-  /** `user_script:12: `, for the function that calls the library (1) or one of its callers. */
+  /** Returns a position such as `user_script:12: `, of the function that called the library (level 1) or of one of its callers. */
   where(level: number): string {
     // As in Lua, a function that has made a tail call has no position any more.
     if (level === 2 && this.level === this.#tailLevel) return '';
@@ -161,17 +161,17 @@ export class CallStack extends Meter {
     return found === undefined ? '' : `${found.chunk.name}:${found.place.line}: `;
   }
 
-  /** The line that runs, after an error. */
+  /** The line that was running when an error was raised. */
   get line(): number {
     return this.#placeOf(this.#places[this.level] ?? IN_LIBRARY)?.place.line ?? 1;
   }
 
-  /** An error of the library. */
+  /** Creates an error for a library function, prefixed with the position of its caller. */
   error(message: string): LuaError {
     return new LuaError(this.noteRope(`${this.where(1)}${message}`));
   }
 
-  /** An argument of the library's function that runs is wrong; they count from 1. */
+  /** Creates the error for a bad argument of the running library function. `position` counts from 1. */
   argumentError(position: number, problem: string): LuaError {
     const name = this.#placeOf(this.#places[this.level] ?? IN_LIBRARY)?.place.names[0];
     const [, kind, callee = '?'] = /^(\w+) '([\s\S]*)'$/.exec(name ?? '') ?? [];
@@ -207,7 +207,10 @@ export class CallStack extends Meter {
     return this.metatableOf(value)?.get(event);
   }
 
-  /** What a call in compiled code calls. Errors come when it does, after the arguments. */
+  /**
+   * Resolves the function that compiled code calls. If the value is not callable, the error is raised by the call itself, after
+   * the arguments are evaluated.
+   */
   callee(value: LuaValue, place: number): LuaFunction {
     this.#places[this.level] = place;
     if (typeof value === 'function') return value;
@@ -224,7 +227,7 @@ export class CallStack extends Meter {
     return value;
   }
 
-  /** Calls with as many arguments as there are. */
+  /** Calls a function with an argument list whose length is known only at run time. */
   spread(called: LuaFunction, place: number, args: readonly LuaValue[]): LuaResult {
     this.#places[this.level] = place;
     const maxArguments = this.clusterLevel >= 2 ? MAX_ARGUMENTS : MAX_VALUES_AT_LEVEL_1;
@@ -256,12 +259,12 @@ export class CallStack extends Meter {
     return result;
   }
 
-  /** A call by the library. */
+  /** Calls a value on behalf of a library function. */
   call(called: LuaValue, args: readonly LuaValue[] = []): LuaResult {
     return this.#callFrom(IN_LIBRARY, called, args);
   }
 
-  /** Calls the function of a metatable that takes the place of an operation. */
+  /** Calls the metamethod that replaces an operation. */
   protected handle(place: number, handler: LuaValue, ...args: LuaValue[]): LuaValue {
     return first(this.#callFrom(place, handler, args));
   }
@@ -286,7 +289,7 @@ export class CallStack extends Meter {
     return result;
   }
 
-  /** Calls, and catches an error of the script. */
+  /** Runs `call`, and passes a Lua error that it raises to `caught`. */
   protect(call: () => LuaResult, caught: (error: LuaValue) => LuaResult): LuaResult {
     const { words, level } = this;
     const place = this.#places[level] ?? IN_LIBRARY;
@@ -295,7 +298,7 @@ export class CallStack extends Meter {
     try {
       return call();
     } catch (error) {
-      // Where V8's stack ends differs between replicas, so only a timed run may catch that.
+      // V8's stack limit differs between replicas, so only a timed run may catch its overflow.
       const isOverflow = this.isTimed && isStackOverflow(error);
       if (!(isOverflow || error instanceof LuaError)) throw error;
       const value =

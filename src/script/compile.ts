@@ -5,7 +5,7 @@
  * are numbered here. Of a script's text only strings, as literals, and numbers get into it. Every access to a table goes through
  * the machine.
  *
- * Each function and each round of a loop begins by counting its price in steps: what its code costs when all of it runs once.
+ * Each function and each loop iteration begins by charging its price in steps: the cost of running all of its code once.
  */
 import { compileFunction } from 'node:vm';
 import type {
@@ -63,7 +63,7 @@ class Compiler extends ExpressionCompiler {
     return `(function(${names.join(',')}){${guard}${declared}${start}${code.replaceAll(LEAVING, leaving)}return ${leaving}N);})`;
   }
 
-  /** Code of a block with variables of its own. */
+  /** Compiles a block that has its own variable scope. */
   #block(body: readonly Statement[]): string {
     this.scope.open();
     const code = this.#statements(body);
@@ -82,7 +82,7 @@ class Compiler extends ExpressionCompiler {
     return code;
   }
 
-  /** Code of a loop's body, which counts its own price. */
+  /** Compiles a loop body, which charges its own price on each iteration. */
   #round(compile: () => string): string {
     const { scope } = this;
     const { price, size } = scope;
@@ -139,7 +139,7 @@ class Compiler extends ExpressionCompiler {
     return this.level >= 2 && isCall(only) ? this.call(only, true) : this.several(only);
   }
 
-  /** One value for each target, in variables of the code. */
+  /** Returns code that evaluates `nodes` into scratch variables, and one value expression for each target. */
   #spreadOver(
     targets: number,
     nodes: readonly Expression[],
@@ -172,7 +172,7 @@ class Compiler extends ExpressionCompiler {
     return `${code}let ${declared.join(',')};`;
   }
 
-  /** Code that assigns, given the code of a value. */
+  /** Returns code that assigns `value`, which is already compiled, to the target. */
   #assign(
     target: AssignmentStatement['variables'][number],
     value: string,
@@ -198,7 +198,7 @@ class Compiler extends ExpressionCompiler {
     if (variables.length === 1 && init.length === 1) {
       const target = variables[0]!;
       if (target.type === 'Identifier') return this.#assign(target, this.value(init[0]!));
-      // In the order of evaluation, so that calls on both sides run as written.
+      // The target is compiled first, in evaluation order, so that calls on both sides run as written.
       const parts = this.#partsOf(target);
       return this.#assign(target, this.value(init[0]!), parts);
     }
@@ -217,7 +217,7 @@ class Compiler extends ExpressionCompiler {
   }
 
   #if({ clauses }: IfStatement): string {
-    // A chain of `else if` would be as deep as it is long, for V8's parser too.
+    // A labeled block avoids an `else if` chain, which V8's parser would nest as deeply as it is long.
     const label = this.nextName();
     const { scratchInUse } = this.scope;
     let code = '';
@@ -275,7 +275,7 @@ class Compiler extends ExpressionCompiler {
   }
 }
 
-/** Stands for the start of a return until the words of the function are known. No literal contains it. */
+/** A placeholder for the start of a return, replaced once the function's stack words are known. No literal contains it. */
 const LEAVING = '\0(';
 
 /** A function that needs more of the stack cannot be called at all. */

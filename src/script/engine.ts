@@ -2,7 +2,8 @@
  * Runs scripts as Redis 7.0 does. A script sees Lua 5.1, Redis's libraries, `KEYS`, `ARGV`, and commands through its `ScriptHost`.
  *
  * Invariants: a counted run (`meter.ts`) depends on its source, its arguments and its host alone, so that every replica gets the
- * same result; whatever a script does, the only errors that leave the engine are its own three and those of the host.
+ * same result; whatever a script does, the engine throws only `ScriptFailure`, `LuaSyntaxError`, `ScriptEnded` and errors of the
+ * host.
  */
 import { isStackOverflow, type RunOptions } from './call-stack.js';
 import { type CompiledChunk, compile } from './compile.js';
@@ -21,7 +22,7 @@ import { LuaSyntaxError, resetParser } from './parse.js';
 import { LuaTable } from './table.js';
 import { first, LuaError, type LuaFunction, type LuaValue } from './values.js';
 
-/** Compiled scripts that are kept, the latest ones. */
+/** The capacity of the LRU cache of compiled scripts. */
 const MAX_COMPILED = 500;
 
 const CHUNK_NAME = 'user_script';
@@ -37,7 +38,7 @@ export interface ScriptCall extends RunOptions {
   readonly seed: number;
 }
 
-/** A script has failed: the text of the error for the client. */
+/** Thrown when a script fails. The message is the error text for the client. */
 export class ScriptFailure extends Error {}
 
 /** Carries an error of the host past the handlers of the engine, which would take it for a failure of the script. */
@@ -104,7 +105,7 @@ export class ScriptEngine {
     machine.globals.lock();
   }
 
-  /** What the last script has left, if its run was counted. */
+  /** The budget that the last script left unused, if its run was counted. */
   get budgetLeft(): Budget {
     return this.#machine.budgetLeft;
   }
@@ -122,7 +123,7 @@ export class ScriptEngine {
     return this.#compiled.has(hash + level);
   }
 
-  /** Compiles a script, or takes it from the latest ones. Throws `LuaSyntaxError`. */
+  /** Compiles a script, or takes it from the cache. Throws `LuaSyntaxError`. */
   prepare(hash: string, source: Buffer, level: number): CompiledChunk {
     if (this.#latest?.hash === hash && this.#latest.level === level) return this.#latest.compiled;
     const key = hash + level;
@@ -139,7 +140,7 @@ export class ScriptEngine {
     try {
       resetParser();
       const text = source.toString('latin1');
-      // The store reads the flags of a shebang. Its line end stays, so that line numbers do.
+      // The store reads the flags of a shebang line. Its newline is kept, so that line numbers do not shift.
       return compile(level >= 2 ? text.replace(/^#![^\n]*/, '') : text, this.#machine, {
         name: CHUNK_NAME,
         firstPlace: 0,
@@ -178,7 +179,7 @@ export class ScriptEngine {
       return machine.end(describeCrash(error));
     } finally {
       this.#present.host = undefined;
-      // The arguments may be large.
+      // Release the arguments, which may be large.
       globals.set('KEYS', false);
       globals.set('ARGV', false);
     }
@@ -207,7 +208,7 @@ export class ScriptEngine {
   }
 }
 
-/** Says why a script is ended for which the runtime has thrown a JavaScript error. The text is the same on every replica. */
+/** Returns the reason for ending a script after the runtime has thrown a JavaScript error. The text is the same on every replica. */
 function describeCrash(error: unknown): string {
   if (isStackOverflow(error)) return 'of a stack overflow';
   const isTooLarge = error instanceof RangeError && /^Invalid \w+ length|maximum size/.test(error.message);

@@ -1,12 +1,12 @@
 /**
- * Powers, logarithms and the functions of angles, with the same result on every machine: JavaScript leaves their last digits to the
- * engine, and replicas may run different ones. They are computed with whole numbers of many bits and rounded once.
+ * Powers, logarithms and trigonometric functions that give the same result on every machine. JavaScript leaves their last digits
+ * to the engine, and replicas may run different engines, so they are computed in high-precision fixed point and rounded once.
  */
 
 /** Bits after the point. */
 const BITS = 192n;
 const ONE = 1n << BITS;
-/** Enough to reduce the largest number by whole turns. */
+/** Enough bits of pi to reduce the largest double modulo 2 pi. */
 const PI_BITS = 1300n;
 
 /** A finite number, as `mantissa * 2 ** exponent`. */
@@ -73,7 +73,7 @@ const quarterTurn = (): bigint => piWithBits() >> (PI_BITS - BITS + 1n);
 function logarithm(value: number): bigint {
   const [mantissa, exponent] = parts(value);
   const length = BigInt(mantissa.toString(2).length);
-  // Between 1 and 2.
+  // The mantissa, scaled to between 1 and 2.
   const part = mantissa << (BITS - length + 1n);
   return (
     2n * arcSeries(((part - ONE) << BITS) / (part + ONE), false) + LN2 * (BigInt(exponent) + length - 1n)
@@ -118,7 +118,7 @@ export function log10(value: number): number {
 export function pow(base: number, exponent: number): number {
   if (exponent === 2) return base * base;
   const size = Math.abs(base);
-  // The cases that are exact: limits, zeros, and numbers that are none.
+  // These special cases have exact results: infinities, zeros and NaN.
   const isSpecial =
     !Number.isFinite(base) || !Number.isFinite(exponent) || base === 0 || exponent === 0 || size === 1;
   if (base === 1) return 1;
@@ -139,7 +139,7 @@ function powerOf(base: number, exponent: number): number {
   return power < -limit ? 0 : exponential(power);
 }
 
-/** Sine (0) or cosine (1) of a number. */
+/** Returns the sine of `value` if `quarters` is 0, and its cosine if it is 1. */
 function wave(value: number, quarters: number): number {
   if (!Number.isFinite(value)) return Number.NaN;
   const quarter = piWithBits() >> 1n;
@@ -158,7 +158,7 @@ function wave(value: number, quarters: number): number {
   return toNumber(phase >= 2 ? -sum : sum);
 }
 
-/** Below this a function is as good as its first term. */
+/** Below this magnitude, the first term of a function's series is accurate enough. */
 const TINY = 2 ** -40;
 
 export function sin(value: number): number {
@@ -173,11 +173,11 @@ export function tan(value: number): number {
   return Math.abs(value) < TINY ? value : sin(value) / cos(value);
 }
 
-/** Of a quotient of two numbers that are not negative, in fixed point. */
+/** Returns the arc tangent of the quotient of two non-negative numbers, in fixed point. */
 function arcTangent(numerator: bigint, denominator: bigint): bigint {
   if (numerator > denominator) return quarterTurn() - arcTangent(denominator, numerator);
   let x = (numerator << BITS) / denominator;
-  // Half the angle, three times.
+  // Halve the angle three times, so that the series converges quickly.
   for (let i = 0; i < 3; i++) x = (x << BITS) / (ONE + squareRoot((ONE << BITS) + x * x));
   return 8n * arcSeries(x, true);
 }
@@ -239,7 +239,7 @@ export function sinh(value: number): number {
   return value > 0 ? (exp(value) - exp(-value)) / 2 : -sinh(-value);
 }
 
-/** A series, since two powers of e that are close together would cancel each other. */
+/** Uses a series, because subtracting two nearly equal powers of e would lose precision. */
 function hyperbolicSine(value: number): number {
   const x = fixed(value);
   const square = (x * x) >> BITS;

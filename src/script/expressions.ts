@@ -21,11 +21,11 @@ import { LONG_STRING_BYTES } from './meter.js';
 import { LuaSyntaxError } from './parse.js';
 import type { FunctionScope } from './scope.js';
 
-/** The compiler goes down the stack with what is nested, and so does JavaScript's own. */
+/** The maximum nesting depth. This compiler recurses into nested code, and so does V8's. */
 const MAX_DEPTH = 200;
 /** Operands that are nested deeper go through scratch variables (`scope.ts`). */
 const MAX_NESTING_IN_FRAME = 5;
-/** So do those of a call with more arguments, if it is itself an operand. */
+/** The operands of a call with more arguments than this also go through scratch variables, if the call is itself an operand. */
 const MAX_OPERANDS_IN_FRAME = 6;
 /** From level 2 on a chain of this many operators is compiled in a loop. As in Lua, its length has no limit then. */
 const LONG_CHAIN = 16;
@@ -73,7 +73,7 @@ function argumentsOf(call: Call): readonly Expression[] {
   return [call.type === 'TableCallExpression' ? call.arguments : call.argument];
 }
 
-/** A constant that equals only itself, whatever metatables say. */
+/** Returns whether the node is a literal that equals only itself, regardless of metatables. */
 function isPrimitive({ type }: Expression): boolean {
   return (
     type === 'StringLiteral' ||
@@ -131,7 +131,7 @@ export abstract class ExpressionCompiler {
     this.scope = scope;
   }
 
-  /** The code of a function. */
+  /** Compiles a function. */
   protected abstract functionCode(node: FunctionDeclaration): string;
 
   protected nextName(): string {
@@ -145,14 +145,14 @@ export abstract class ExpressionCompiler {
     return name;
   }
 
-  /** Numbers the place of an operation. */
+  /** Records the source position and operand names of an operation, and returns its place number. */
   protected place(node: { readonly loc?: Expression['loc'] }, ...operands: Expression[]): number {
     const line = node.loc?.end.line ?? 1;
     this.places.push({ line, names: operands.map((operand) => this.#describe(operand)) });
     return this.#firstPlace + this.places.length - 1;
   }
 
-  /** What an error calls a value that comes from here. */
+  /** Returns the name by which error messages refer to the value of this expression. */
   #describe(node: Expression): string | undefined {
     if (node.type === 'Identifier') {
       const variable = this.scope.find(node.name);
@@ -205,14 +205,17 @@ export abstract class ExpressionCompiler {
     return this.#operation(operands.map(String), (codes) => `${helper}(${codes.join(',')})`);
   }
 
-  /** Can the expression give several values? Not in parentheses. `isFirst`: of a call's arguments, behind its parenthesis. */
+  /**
+   * Returns whether the expression can yield several values, which it cannot in parentheses. `isFirst` means that it is the first
+   * argument of a call, so one preceding parenthesis belongs to the call.
+   */
   protected isOpen(node: Expression | undefined, isFirst = false): node is Expression {
     if (node === undefined || !(isCall(node) || node.type === 'VarargLiteral')) return false;
     const { range } = node as Expression & { readonly range: readonly [number, number] };
     return (this.#parenthesesBefore.get(range[0]) ?? 0) <= (isFirst ? 1 : 0);
   }
 
-  /** Code for one value. */
+  /** Compiles an expression to code that yields exactly one value. */
   protected value(node: Expression): string {
     return this.#nested(node, () => this.#value(node));
   }
@@ -306,7 +309,7 @@ export abstract class ExpressionCompiler {
     return `m.global(${text(node.name)},${this.place(node)})`;
   }
 
-  /** Code for all values of an open expression. */
+  /** Compiles a call or `...` to code that yields all of its values. */
   protected several(node: Expression): string {
     return node.type === 'VarargLiteral' ? this.#varargs(node) : this.call(node as Call);
   }
@@ -317,7 +320,7 @@ export abstract class ExpressionCompiler {
     return toArray(this.#members(nodes, isOpen), isOpen);
   }
 
-  /** `isOpen`: the last member gives all its values. */
+  /** Compiles the members of a list. If `isOpen` is set, the last member yields all of its values. */
   #members(nodes: readonly Expression[], isOpen: boolean): string[] {
     return nodes.map((node, i) => (isOpen && i === nodes.length - 1 ? this.several(node) : this.value(node)));
   }
@@ -347,7 +350,7 @@ export abstract class ExpressionCompiler {
 
   #binary(node: BinaryExpression, left: string): string {
     const { operator } = node;
-    // Strings are joined when they are read: that leaves more to clean up than a number does.
+    // Concatenation costs more than arithmetic: strings are only joined when they are read, which leaves more garbage.
     this.scope.price += operator === '..' ? 10 : 1;
     const right = this.value(node.right);
     if (operator === '==' || operator === '~=') {
@@ -373,7 +376,7 @@ export abstract class ExpressionCompiler {
     const setters: string[] = [];
     const hasKeys = fields.some(({ type }) => type !== 'TableValue');
     const isMixed = hasKeys && fields.some(({ type }) => type === 'TableValue');
-    // A chain of calls would be as deep as the table is long, for V8's compiler too.
+    // A scratch variable avoids a chain of calls, which V8's compiler would nest as deeply as the table is long.
     const table = hasKeys ? this.scope.scratch() : '';
     const evaluateNow = (code: string): string => {
       const name = this.level >= 2 ? this.scope.scratch() : this.#temporary();
@@ -437,7 +440,7 @@ export abstract class ExpressionCompiler {
           ([called, ...rest]) =>
             `m.${isTail ? 'tailCall' : 'spread'}(${called},${place},${toArray(rest, isOpen)})`,
         );
-      // The place of the call itself, after those of calls in its arguments.
+      // Calls in the arguments overwrite the current place, so restore that of this call after them.
       if (codes.some((code) => code.includes('m.callee(')))
         codes.push(this.#invoke('m.at', place, codes.pop()!));
       this.scope.words = Math.max(this.scope.words, 24 + 2 * codes.length);

@@ -10,7 +10,10 @@ import { LIMITS } from '../base/limits.js';
 const USABLE_SHARE = 0.7;
 /** A script that holds less is not the cause of a full heap. */
 const ALWAYS_ALLOWED_BYTES = 16 * 1024 * 1024;
-/** After a collection this share of each limit applies, so that a script just below a limit cannot cause one at every check. */
+/**
+ * After a garbage collection only this share of each limit applies, so that a script just below a limit cannot trigger a
+ * collection at every check.
+ */
 const SHARE_AFTER_COLLECTION = 0.9;
 
 let collect: (() => unknown) | undefined;
@@ -25,7 +28,7 @@ function collectGarbage(): void {
 }
 
 export class HeapGuard {
-  /** What was in use at the first check of the script. Most scripts end before that, and never ask V8. */
+  /** The memory in use at the script's first check. Most scripts end before that check, and never query V8. */
   #baselineBytes: number | undefined;
 
   reset(): void {

@@ -5,11 +5,11 @@ import { numberText, parseNumber } from './number-text.js';
 import { LuaTable } from './table.js';
 import { all, isTruthy, type LuaResult, type LuaValue, typeName } from './values.js';
 
-/** Digits of numbers that become strings. */
+/** The significant digits of a number that is converted to a string. */
 const DIGITS = 14;
-/** For a number with a fraction that becomes text. */
+/** The steps charged for converting a non-integer number to a string. */
 const STEPS_OF_FRACTION = 30;
-/** For a key that is new in the hash part of a table. */
+/** The steps charged for adding a key to the hash part of a table. */
 const STEPS_OF_KEY = 15;
 
 type Comparison = (left: number | string, right: number | string) => boolean;
@@ -25,7 +25,7 @@ export class Machine extends CallStack {
 
   // Tables
 
-  /** Long strings cost as much as they have bytes when they are looked up or compared. */
+  /** Charges for the bytes of a long string that is looked up or compared. */
   #payFor(key: LuaValue): void {
     if (typeof key === 'string' && key.length > STEP_BYTES) this.spendBytes(key.length);
   }
@@ -102,7 +102,7 @@ export class Machine extends CallStack {
     return this.index(this.globals, name, place);
   }
 
-  /** A table with the values of a constructor, which end with all values of the last one. */
+  /** Creates the table of a constructor whose last expression yields several values (`rest`). */
   tableOf(values: readonly LuaValue[], rest: LuaResult, keyed: number): LuaTable {
     const further = all(rest);
     this.spend(further.length);
@@ -118,13 +118,13 @@ export class Machine extends CallStack {
     return parseNumber(this.toCString(value));
   }
 
-  /** Cuts a string at its first zero, where the C code of Redis does. Level 1 reads on. */
+  /** Truncates a string at its first NUL byte, as the C code of Redis does. Level 1 does not truncate. */
   toCString(text: string): string {
     const end = this.clusterLevel >= 2 ? text.indexOf('\0') : -1;
     return end === -1 ? text : text.slice(0, end);
   }
 
-  /** Of a string or a number; undefined: of anything else. */
+  /** Converts a string or a number to a string. Returns undefined for any other value. */
   toText(value: LuaValue): string | undefined {
     if (typeof value === 'string') return value;
     if (typeof value !== 'number') return undefined;
@@ -176,7 +176,7 @@ export class Machine extends CallStack {
     return this.#arithmetic(left, right, place, '__pow', (a, b) => this.raise(a, b));
   }
 
-  /** Set by the library of mathematics. */
+  /** Computes a power. The `math` library sets this function. */
   raise: (base: number, exponent: number) => number = () => Number.NaN;
 
   negate(value: LuaValue, place: number): LuaValue {
@@ -271,14 +271,14 @@ export class Machine extends CallStack {
     return this.isAtMost(right, left, place);
   }
 
-  /** A bound of `for`. */
+  /** Converts the initial value, limit or step of a numeric `for` to a number. */
   bound(value: LuaValue, role: string, place: number): number {
     const number = this.toNumber(value);
     if (number === undefined) throw this.errorAt(place, `'for' ${role} must be a number`);
     return number;
   }
 
-  /** As `tostring` does it. */
+  /** Converts a value to a string, as `tostring` does. */
   describe(value: LuaValue): string {
     const handler = this.metamethod(value, '__tostring');
     if (handler !== undefined && typeof value !== 'string') {
@@ -294,7 +294,7 @@ export class Machine extends CallStack {
     return value === undefined ? 'nil' : 'userdata: (nil)';
   }
 
-  /** Tells values apart, and is the same on every replica. */
+  /** Returns a fake address that tells objects apart and is the same on every replica. */
   #addressOf(value: object): number {
     let address = this.#addresses.get(value);
     if (address === undefined) {

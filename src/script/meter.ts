@@ -1,10 +1,10 @@
 /**
  * The limits of the running script. A run is either counted or timed.
  *
- * A *counted* run happens on every replica, so its limits count and never measure. *Steps* are the prices of level 1: the compiler
- * writes the price of each function and each loop iteration into the code, and the library adds the bytes that it handles. Those
- * prices are part of the log's format and cannot change. What they leave out is counted as *work*, with a budget of its own that
- * only a script which would block its node for seconds uses up.
+ * A *counted* run happens on every replica, so its limits rest on deterministic counts, never on measurements. *Steps* are the
+ * prices of level 1: the compiler writes the price of each function and each loop iteration into the code, and the library adds
+ * the bytes that it handles. Those prices are part of the log's format and cannot change. What they leave out is counted as
+ * *work*, with a budget of its own that only a script which would block its node for seconds uses up.
  *
  * A *timed* run happens once. Steps and work then only decide how often the clock and the heap are checked.
  */
@@ -12,9 +12,9 @@
 import { LIMITS } from '../base/limits.js';
 import { HeapGuard } from './heap.js';
 
-/** The steps of a counted run: less than the time for which a leader may be silent. */
+/** The step budget of a counted run. It takes less time than a leader may go without a heartbeat. */
 export const MAX_STEPS = 1_000_000;
-/** The work of a counted run. One unit is a simple operation, or a copy of `STEP_BYTES`. */
+/** The work budget of a counted run. One unit is a simple operation, or copying `STEP_BYTES` bytes. */
 const MAX_WORK = 100_000_000;
 /** Bytes that are handled in one step. */
 export const STEP_BYTES = 32;
@@ -104,7 +104,10 @@ export class Meter {
     if (this.steps < 0) this.check(bytes);
   }
 
-  /** At level 1 a negative length in `struct.unpack` returns steps, and NaN lifts the limit. Both hold up to a bound. */
+  /**
+   * At level 1, a negative length in `struct.unpack` refunds steps, and NaN lifts the limit. Both behaviours are kept, up to
+   * `MAX_REFUNDED_STEPS`.
+   */
   refundBytes(bytes: number): void {
     if (this.isTimed) return;
     const wanted = Number.isNaN(bytes) ? MAX_REFUNDED_STEPS : Math.floor(bytes / STEP_BYTES);
@@ -148,7 +151,7 @@ export class Meter {
     return text;
   }
 
-  /** Accounts for that copy, before a string is read. */
+  /** Accounts for flattening a rope. Call it before a string is read. */
   flatten({ length }: string): void {
     if (length <= LONG_STRING_BYTES) return;
     if (this.#timeLimit !== undefined) {

@@ -3,11 +3,11 @@
  * binary number, halves rounded to the even digit.
  */
 
-/** The digits of a finite number above 0, rounded to `count` digits, and the exponent of the first one. */
+/** Returns the first `count` digits, rounded, of a finite positive number, and the exponent of the first digit. */
 function digitsOf(value: number, count: number): { readonly digits: string; readonly exponent: number } {
   const [mantissa = '', exponent = '0'] = value.toExponential(Math.min(count, 101) - 1).split('e');
   let digits = mantissa.replace('.', '');
-  // JavaScript rounds halves up. The exact number has one digit more then, a 5.
+  // JavaScript rounds halves up, C to even. At a tie, the exact number has just one more digit, a 5.
   if (count <= 90 && isOdd(digits) && value.toExponential(count).split('e')[0]!.endsWith('5')) {
     const [exact = ''] = value.toExponential(100).split('e');
     const rest = exact.replace('.', '').slice(count);
@@ -32,7 +32,7 @@ export function scientific(value: number, precision: number, keepsPoint = false)
   return `${digits.slice(0, 1)}${point}${digits.slice(1)}${exponentText(exponent)}`;
 }
 
-/** `%.{precision}f` of the same. */
+/** `%.{precision}f` of a number that is finite and not negative. */
 export function decimal(value: number, precision: number, keepsPoint = false): string {
   const point = precision > 0 || keepsPoint ? '.' : '';
   if (value >= 1e21) return `${BigInt(value)}${point}${'0'.repeat(precision)}`;
@@ -47,7 +47,7 @@ export function decimal(value: number, precision: number, keepsPoint = false): s
   return `${digits.slice(0, at)}${point}${digits.slice(at)}`;
 }
 
-/** All decimals of a number: a binary fraction has as many as it has bits. */
+/** Returns the exact decimal expansion of a number. A binary fraction has as many decimal digits as it has bits. */
 function exactDecimal(value: number): string {
   if (Number.isInteger(value)) return value.toFixed(0);
   let bits = 0;
@@ -60,7 +60,7 @@ function exactDecimal(value: number): string {
   return `${digits.slice(0, -bits)}.${digits.slice(-bits)}`;
 }
 
-/** `%.{precision}g` of the same; `keepsZeros`: with the flag `#`. */
+/** `%.{precision}g` of a number that is finite and not negative. `keepsZeros` stands for the flag `#`. */
 export function general(value: number, precision: number, keepsZeros = false): string {
   const count = precision === 0 ? 1 : precision;
   const { digits, exponent } =
@@ -80,7 +80,7 @@ export function general(value: number, precision: number, keepsZeros = false): s
 /** What C prints for numbers that are not finite. */
 export function unusualText(value: number): string | undefined {
   if (Number.isFinite(value)) return undefined;
-  // An operation without a result gives a negative NaN on today's processors.
+  // An invalid operation gives a negative NaN on today's processors.
   if (Number.isNaN(value)) return '-nan';
   return value > 0 ? 'inf' : '-inf';
 }
@@ -101,7 +101,7 @@ const DECIMAL = /^[ \t-\r]*([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)[ \t-\
 const HEXADECIMAL = /^[ \t-\r]*([+-]?)0[xX]([0-9a-fA-F]*)(?:\.([0-9a-fA-F]*))?(?:[pP]([+-]?\d+))?[ \t-\r]*$/;
 const WORD = /^[ \t-\r]*([+-]?)(inf|infinity|nan)[ \t-\r]*$/i;
 
-/** The number that a text is, or undefined. */
+/** Parses a number. Returns undefined if the text is not one. */
 export function parseNumber(text: string): number | undefined {
   const last = text.charCodeAt(text.length - 1);
   const isPlain = text.length < 16 && last >= 0x30 && last <= 0x39 && /^\d+$/.test(text);

@@ -1,8 +1,8 @@
 /**
- * The syntax tree of a script, with the errors that Redis gives.
+ * Parses a script into a syntax tree, with the same errors as Redis.
  *
- * Invariant: what is too deeply nested is refused before it is parsed, since the parser, the compiler and JavaScript's own parser go
- * down the stack with it.
+ * Invariant: code that is nested too deeply is rejected before it is parsed, since the parser, the compiler and JavaScript's own
+ * parser all recurse into it.
  */
 import { type Chunk, type Options, parse as parseLua } from 'luaparse';
 
@@ -20,7 +20,7 @@ const OPTIONS: Partial<Options> = {
 const END = 1;
 const OPENING = /^(?:\(|\[|\{|function|do|then|repeat)$/;
 const CLOSING = /^(?:\)|\]|\}|end|until|elseif|else)$/;
-/** Operators whose right side is parsed first. They pile up until a statement or a list goes on. */
+/** Operators whose right side is parsed first, by recursion. They add to the depth until the next statement or list item. */
 const PILING = /^(?:\.\.|\^|not|#|-)$/;
 const SEPARATING = /^(?:,|;|=|and|or|local|return|if|while|for|in|then|do)$/;
 
@@ -73,7 +73,7 @@ function checkDepth(source: string, name: string, level: number): ReadonlyMap<nu
   const parenthesesBefore = new Map<number, number>();
   let parentheses = 0;
   let depth = 0;
-  /** Operators that have piled up, at each depth. */
+  /** The number of pending `PILING` operators at each depth. */
   const piles: number[] = [0];
   let piled = 0;
   let isAfterOperand = false;

@@ -1,17 +1,18 @@
 /**
- * What the compiler knows of the function that it compiles: its variables, and the prices of its code.
+ * The compiler's state for the function that it is compiling: its variables, and the prices of its code.
  *
- * Each variable has a name of its own in the code, so that no text of a script gets there, and nothing is hidden by an inner block.
+ * Each variable gets a unique name in the generated code, so that no text of a script ends up there, and no inner block shadows a
+ * variable.
  *
- * V8 gives each variable and each pending operand a slot in the stack frame. To keep a frame close to its `words`, the compiler puts
- * the operands of deep or wide expressions into scratch variables, of which all but the first few live on the heap.
+ * V8 gives each variable and each pending operand a slot in the stack frame. To keep a frame close to its `words`, the compiler
+ * puts the operands of deep or wide expressions into scratch variables, of which all but the first few live on the heap.
  */
 
 /** Scratch variables that stay in the stack frame. */
 const SCRATCH_IN_FRAME = 10;
 
 export interface Variable {
-  /** In the code. */
+  /** The variable's name in the generated code. */
   readonly id: string;
   readonly owner: FunctionScope;
 }
@@ -19,19 +20,19 @@ export interface Variable {
 export class FunctionScope {
   readonly parent: FunctionScope | undefined;
   readonly isVariadic: boolean;
-  /** Names in the present block and those around it. */
+  /** The variables of the current block and the enclosing ones, by name. */
   #blocks: Map<string, Variable>[] = [];
   /** Names for intermediate results, declared at the start of the function. */
   readonly temporaries: string[] = [];
-  /** What the present loop, or the function without its loops, costs when all of it runs once. */
+  /** The steps that it costs to run all of the current loop body, or of the function without its loops, once. */
   price = 0;
-  /** What a call takes of the stack. */
+  /** The stack words that a call of the function takes. */
   words = 24;
   /** The syntax nodes and variables of the same code as `price`. Level 1 has no price for literals, variables and assignments. */
   size = 0;
   /** The depth of the expression that is being compiled, within its statement. */
   nesting = 0;
-  /** The scratch variables that the present statement and those around it use. */
+  /** The number of scratch variables that the current statement and the enclosing ones use. */
   scratchInUse = 0;
   #scratchCount = 0;
 
@@ -55,7 +56,7 @@ export class FunctionScope {
     return id;
   }
 
-  /** Returns a variable that is reserved until the end of the present statement. */
+  /** Returns a variable that is reserved until the end of the current statement. */
   scratch(): string {
     this.size++;
     this.#scratchCount = Math.max(this.#scratchCount, ++this.scratchInUse);

@@ -1,11 +1,11 @@
 /**
- * A table of Lua 5.1: an array part, and a hash part that keeps the order in which keys came.
+ * A table of Lua 5.1: an array part, and a hash part that keeps insertion order.
  *
  * Both grow when and as those of the reference implementation do, because the length of an array with holes depends on it:
  * `#{1, nil, 3}` is 3.
  *
- * Invariants: a key stays in its place until the table grows, also without a value, so that a walk can remove what it meets; the
- * order of a walk depends on what was done with the table alone.
+ * Invariants: a key keeps its position until the table grows, even without a value, so that a traversal can remove the entries
+ * that it visits; the traversal order depends only on the operations done on the table.
  */
 import type { Machine } from './machine.js';
 import { LONG_STRING_BYTES, Meter } from './meter.js';
@@ -13,7 +13,7 @@ import type { LuaValue } from './values.js';
 
 /** V8 hashes longer strings by their length alone, so a lookup may compare the key with all others of that length. */
 const MAX_HASHED_BYTES = 16_383;
-/** Shorter walks over a table are not metered. */
+/** Scans of up to this many slots of a table are not metered. */
 const FREE_SLOTS = 16;
 /** Lua's `MAX_INT`. */
 const MAX_INT = 2 ** 31 - 3;
@@ -32,11 +32,11 @@ export class LuaTable {
   static meter = new Meter();
 
   metatable: LuaTable | undefined = undefined;
-  /** Of the library: it can be read only. */
+  /** Set for library tables, which scripts cannot modify. */
   isReadonly = false;
   /** The array part: the value of key 1 comes first. */
   #list: LuaValue[];
-  /** The hash part: position by key, and what is there. */
+  /** The hash part: maps each key to its position in `#keys` and `#values`. */
   #positions: Map<LuaValue, number> | undefined = undefined;
   #keys: LuaValue[] = [];
   #values: LuaValue[] = [];
@@ -45,7 +45,7 @@ export class LuaTable {
   /** Keys that are longer than `MAX_HASHED_BYTES`. */
   #unhashedKeys = 0;
 
-  /** `list`: becomes the array part. `keyed`: the number of other keys to make room for. */
+  /** `list` becomes the array part. `keyed` is the number of other keys to reserve capacity for. */
   constructor(list: LuaValue[] = [], keyed = 0) {
     this.#list = list;
     if (keyed > 0) this.#room = 2 ** exponentOf(keyed);
@@ -73,7 +73,7 @@ export class LuaTable {
     return this.#positions?.get(key);
   }
 
-  /** The key is neither nil nor NaN. */
+  /** The key must be neither nil nor NaN. */
   set(key: LuaValue, value: LuaValue): void {
     if (typeof key === 'number') {
       const list = this.#list;
@@ -102,12 +102,12 @@ export class LuaTable {
     this.#values.push(value);
   }
 
-  /** Makes room for one more key: the array part gets the largest size of which more than half is used. */
+  /** Grows the table for one more key. The array part gets the largest size of which more than half is used. */
   #grow(added: LuaValue): void {
     const list = this.#list;
     const slots = list.length + this.#keys.length;
     if (slots > FREE_SLOTS) LuaTable.meter.work(slots >> 1, 24 * list.length + 96 * this.#keys.length);
-    /** How many indices there are up to each power of two and above the one before. */
+    /** `counts[n]` is the number of integer keys above 2^(n-1) and up to 2^n. */
     const counts: number[] = [];
     let listed = 0;
     for (let exponent = 0, from = 0, to = 1; exponent < 28; exponent++, from = to, to *= 2) {
@@ -141,7 +141,7 @@ export class LuaTable {
       if (below === indices) break;
     }
     const hashed = listed + keyed - inList;
-    // Nothing moves between the parts, and no key has lost its value.
+    // No rehash is needed if nothing moves between the parts and no key has lost its value.
     if (listSize === list.length && hashed === this.#keys.length + 1) this.#room = 2 ** exponentOf(hashed);
     else this.#resize(listSize, hashed);
   }
@@ -160,7 +160,7 @@ export class LuaTable {
     for (let i = 0; i < keys.length; i++) if (values[i] !== undefined) this.set(keys[i], values[i]);
   }
 
-  /** The length, as `#` gives it: a position with a value before one without. */
+  /** Returns the length as `#` does: an index that has a value and is followed by one that has none. */
   length(): number {
     const list = this.#list;
     const size = list.length;
@@ -207,7 +207,10 @@ export class LuaTable {
     return length;
   }
 
-  /** The key after this one in a walk, which begins with nil, and its value; undefined at the end; null: there is no such key. */
+  /**
+   * Returns the key and value that follow `key` in a traversal, which starts with nil. Returns undefined at the end, and null if
+   * `key` is not in the table.
+   */
   next(key: LuaValue): readonly [LuaValue, LuaValue] | undefined | null {
     const list = this.#list;
     let position = 0;
@@ -235,14 +238,14 @@ export class LuaTable {
     return this;
   }
 
-  /** A field of a constructor whose key is computed. */
+  /** Sets a constructor field whose key is computed. */
   withKey(machine: Machine, key: LuaValue, value: LuaValue): this {
-    // Values without keys come last.
+    // Positional values count as assigned last, so they win over an explicit key.
     if (!(isIndex(key) && key <= this.#list.length)) machine.rawSet(this, key, value);
     return this;
   }
 
-  /** Makes it a table that scripts can only read. */
+  /** Makes the table read-only for scripts. */
   lock(): this {
     this.isReadonly = true;
     return this;

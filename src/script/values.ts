@@ -4,7 +4,7 @@
  *   nil undefined | boolean | number | string: one character for each byte, below 256 | `LuaTable` | function: compiled by this
  *   folder, or of its library | `LuaPointer`
  *
- * A call returns one value, or an array of them when there are none or several; no value is an array.
+ * A call returns one value, or an array of values when there are none or several. A Lua value itself is never an array.
  */
 import type { LuaTable } from './table.js';
 

@@ -1,5 +1,5 @@
 /**
- * Parses command arguments as Redis does: strict 64-bit integers, case-insensitive option words, and the error replies that every
+ * Parses command arguments as Redis does: strict 64-bit integers, case-insensitive options, and the error replies that every
  * command shares.
  *
  * Invariant: integers within the safe range are numbers and all others are bigints, so that arithmetic uses numbers where it can
@@ -25,7 +25,7 @@ export type Integer = number | bigint;
 export const INT64_MAX = 2n ** 63n - 1n;
 export const INT64_MIN = -(2n ** 63n);
 
-/** Longest part of a client's word that an error repeats. */
+/** Maximum length of a client's argument that an error message quotes. */
 const MAX_QUOTED_LENGTH = 128;
 
 /** Greatest number of decimal digits that always make a safe number. */
@@ -39,14 +39,14 @@ export function wrongArgumentCount(commandName: string): ErrorReply {
   return ErrorReply.of('WRONG_ARGUMENTS', `wrong number of arguments for '${commandName}' command`);
 }
 
-/** A client's word for an error text: cut at a zero byte, and without line ends, which would end the reply. */
+/** Formats a client's argument for an error message: cut at a zero byte, and without line ends, which would end the reply. */
 export function quotedWord(word: Buffer): string {
   const zero = word.indexOf(0);
   const text = word.toString('utf8', 0, zero < 0 ? word.length : zero);
   return text.slice(0, MAX_QUOTED_LENGTH).replace(/[\r\n]/g, ' ');
 }
 
-/** Refuses a wrong number of words; `argumentCount` does not include the name. */
+/** Returns an error if the number of arguments is wrong. `argumentCount` does not include the command name. */
 export function checkArity(
   definition: CommandDefinition,
   argumentCount: number,
@@ -108,7 +108,7 @@ export function clampToSafe(value: Integer): number {
   return value > 0n ? Number.MAX_SAFE_INTEGER : Number.MIN_SAFE_INTEGER;
 }
 
-/** True when `text` is the word in any mixture of cases; `upperCaseWord` has only ASCII letters. */
+/** Returns whether `text` equals `upperCaseWord`, ignoring case. `upperCaseWord` must have only ASCII letters. */
 export function isWord(text: Buffer, upperCaseWord: string): boolean {
   const length = upperCaseWord.length;
   if (text.length !== length) return false;
@@ -125,7 +125,7 @@ export function integerText(value: Integer): Buffer {
   return Buffer.from(value.toString(), 'latin1');
 }
 
-/** A non-negative safe integer that the node itself has written into an internal command. */
+/** Parses a non-negative safe integer that the node itself has written into an internal command. */
 export function parseCount(text: Buffer | undefined): number | undefined {
   if (text === undefined) return undefined;
   const value = parseInteger(text);

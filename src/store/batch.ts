@@ -1,16 +1,17 @@
 /**
- * The payload of a log entry: the batch of commands that one turn of the event loop gathered.
+ * The payload of a log entry: the batch of commands that one event loop iteration gathered.
  *
  *   payload    = format u8 (3) | time u64 | sub-batch*
  *   sub-batch  = session 8 bytes | acknowledgedBelow u64 | count u32 | firstSequence varint | command * count
  *   command    = bucketId varint | commandId varint | argc varint | (length varint | bytes) * argc
  *
  * Integers are little-endian; `time` is the leader's clock in milliseconds since 1970. Consecutive sequences of one
- * session share a sub-batch. Session 0 belongs to no client: it carries the node's own maintenance commands, which are not remembered.
- * A payload without sub-batches is a tick: it only advances the group's time. Format 1 has the same bytes, but its commands write other
- * versions (`log-versions.ts`). Entries that begin with 2 move slots.
+ * session share a sub-batch. Session 0 belongs to no client: it carries the node's own maintenance commands, which are not
+ * deduplicated. A payload without sub-batches is a tick: it only advances the group's time. Format 1 has the same bytes, but its
+ * commands write other versions (`log-versions.ts`). Entries that begin with 2 move slots.
  *
- * A batch has the level of the node that proposes it. From level 2 on the mark of that level replaces the format. Its commands run at
+ * A batch has the level of the node that proposes it. From level 2 on the mark of that level replaces the format. Its commands
+ * run at
  * that level, and the first batch of a level raises the level of the log.
  *
  * Invariants: the format is pinned by a golden test and numbers are append-only; malformed bytes give `DecodeError`,
@@ -34,7 +35,7 @@ const SESSION_BYTES = 8;
 /** Position of the number of commands in a sub-batch. */
 export const SUB_BATCH_COUNT_AT = SESSION_BYTES + 8;
 const TWO_TO_32 = 2 ** 32;
-/** The session of commands that are not remembered. */
+/** The session id of commands that are not deduplicated. */
 const NO_SESSION = '0000000000000000';
 const NO_SESSION_KEY = '\0'.repeat(SESSION_BYTES);
 const SESSION_WORDS = Buffer.alloc(SESSION_BYTES);
@@ -77,7 +78,7 @@ export class BatchBuilder {
     this.#add(stamp.session, stamp.sequence, stamp.acknowledgedBelow, bucketId, definition, args);
   }
 
-  /** Adds a command of the node itself. It must be safe to repeat: no session remembers it. */
+  /** Adds a command of the node itself. It must be idempotent, because no session deduplicates it. */
   addControl(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): void {
     this.#add(NO_SESSION, 0, 0, bucketId, definition, args);
   }
@@ -176,7 +177,7 @@ export class BatchBuilder {
   }
 }
 
-/** Gives a payload that has waited a later time of its leader. */
+/** Overwrites the timestamp of a delayed payload with the leader's later time. */
 export function stampAgain(payload: Buffer, nowMs: number): void {
   payload.writeUInt32LE(nowMs % TWO_TO_32, 1);
   payload.writeUInt32LE(Math.floor(nowMs / TWO_TO_32), 5);
@@ -187,7 +188,7 @@ export function encodeTick(nowMs: number, level = FIRST_LEVEL): Buffer {
   return new BatchBuilder().take(nowMs, level);
 }
 
-/** Arguments of `quoin.expire` and `quoin.evict` for keys that were found. `places`: of the keys in their bucket. */
+/** Builds the arguments of `quoin.expire` and `quoin.evict` for the given keys. `places` maps the bucket's keys to their tokens. */
 export function expiryArguments(
   found: readonly { readonly key: Buffer; readonly version: number }[],
   places: KeyPlaces,
@@ -211,7 +212,10 @@ export class BatchCursor {
   /** The payload has format 1: the versions of its commands are computed from its index. */
   readonly countsVersions: boolean;
   #remaining = 0;
-  /** The session's 8 bytes as two integers. Sub-batches often repeat the session before: a client's commands for other groups leave gaps. */
+  /**
+   * The session's 8 bytes as two integers, to detect a repeated session cheaply. Consecutive sub-batches often have the same
+   * session, because its commands for other groups leave gaps in the sequence.
+   */
   #sessionLow = 0;
   #sessionHigh = 0;
   /** The same bytes as a latin-1 string, which is cheap to create and serves as a map key. */
@@ -292,7 +296,7 @@ function readU64(reader: ByteReader): number {
   return value;
 }
 
-/** A session in hex digits, from the key that the cursor gives. */
+/** Converts a `BatchCursor.sessionKey` to a session id in hex digits. */
 export function sessionFromKey(sessionKey: string): string {
   return Buffer.from(sessionKey, 'latin1').toString('hex');
 }

@@ -99,7 +99,7 @@ function placeOf({ offset, type }: Operation): { first: number; last: number; fo
   return { first: Math.floor(offset / 8), last, following: BigInt((last + 1) * 8 - end) };
 }
 
-/** Bytes as one number. */
+/** Reads the bytes from `first` to `last` as one big-endian number. */
 function join(value: Buffer, first: number, last: number): bigint {
   let bits = 0n;
   for (let at = first; at <= last; at++) bits = (bits << 8n) | BigInt(value[at] ?? 0);
@@ -122,7 +122,7 @@ function write(value: Buffer, operation: Operation, field: bigint): void {
   for (let at = last; at >= first; at--, changed >>= 8n) value[at] = value[at]! ^ Number(changed & 0xffn);
 }
 
-/** The value that a field gets for a number: undefined when it does not fit and the field must not change. */
+/** Applies the overflow mode to a number. Returns the value to store, or undefined if it does not fit and the field must not change. */
 function fitted(number: bigint, { type: { signed, width }, overflow }: Operation): bigint | undefined {
   const bits = BigInt(width);
   const greatest = (1n << (signed ? bits - 1n : bits)) - 1n;

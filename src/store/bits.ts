@@ -24,7 +24,7 @@ export function bitAt(value: Buffer, offset: number): 0 | 1 {
   return ((byte >> (7 - (offset % 8))) & 1) as 0 | 1;
 }
 
-/** A copy of `value`, extended to at least `length` bytes, which may be changed. */
+/** Returns a mutable copy of `value`, zero-padded to at least `length` bytes. */
 export function extended(value: Buffer | undefined, length: number): Buffer {
   const bytes = Buffer.alloc(Math.max(length, value?.length ?? 0));
   value?.copy(bytes);
@@ -54,7 +54,7 @@ export function parseBitRange(words: readonly Buffer[]): RangeWords | ErrorReply
   return { start: clampToSafe(start), end: end === undefined ? undefined : clampToSafe(end), inBits };
 }
 
-/** The range of a value that the words select; undefined when it is empty. Negative positions count from the end. */
+/** Returns the bit range of a value that the arguments select, or undefined if it is empty. Negative positions count from the end. */
 export function bitRangeIn(value: Buffer, { start, end = -1, inBits }: RangeWords): BitRange | undefined {
   const length = value.length * (inBits ? 8 : 1);
   const place = (position: number): number => Math.max(0, position < 0 ? length + position : position);

@@ -1,5 +1,5 @@
 /**
- * Encodes a bucket's description for control commands and snapshot heads:
+ * Encodes a bucket's description for control commands and snapshot metadata:
  *
  *   format u8 (2) | id varint | name string | replication string | engine string | ttlMs varint
  *   | parts u8 (1: retention, 2: quorum, 4: primary, 8: slot, 16: history; in this order)
@@ -7,7 +7,7 @@
  *   quorum    = n varint | r varint | w varint | flags u8 (1: read repair, 2: hinted handoff, 4: anti-entropy)
  *               | flushedThrough varint
  *   primary   = acks u8 (0, 1, 2: all)
- *   slot      = varint, of all keys
+ *   slot      = varint, the slot of all keys
  *   history   = varint, in bytes
  *
  * Each part is present when its bit is set. Format 1 ends after ttlMs and is still read. A string is a varint length and UTF-8

@@ -1,7 +1,7 @@
 /**
- * Which words of a command are its keys, and which slot they share. This is the only place that computes either.
+ * Finds which arguments of a command are its keys, and which slot they share. This is the only place that computes either.
  *
- * An index counts the words after the command's name, as `args` does. Keys are visited by number, without an array for each
+ * An index counts the arguments after the command's name, as `args` does. Keys are visited by number, without an array for each
  * request:
  *
  *   const shape = shapeOf(definition, args);
@@ -9,23 +9,23 @@
  */
 import type { KeyPlaces } from '../base/key-places.js';
 
-/** Positions of keys among all words (the name is word 0), as in Redis's `COMMAND`. */
+/** Positions of the keys among the arguments, where the command name is position 0, as in Redis's `COMMAND`. */
 export interface KeyShape {
   /** 0: the command has no keys. */
   readonly firstKey: number;
-  /** Counted from the end when negative (-1: the last word). */
+  /** Counted from the end when negative (-1 is the last argument). */
   readonly lastKey: number;
   readonly keyStep: number;
-  /** Position of one more key, which comes before the others: where ZUNIONSTORE stores. */
+  /** Position of one extra key that precedes the others, such as the destination of ZUNIONSTORE. */
   readonly ownKey?: number;
 }
 
-/** A command, whose arguments may say where its keys are: `SINTERCARD numkeys key...`. */
+/** A command whose key positions may depend on its arguments, as in `SINTERCARD numkeys key...`. */
 export interface KeyedCommand extends KeyShape {
   readonly keysOf?: (args: readonly Buffer[]) => KeyShape;
 }
 
-/** Where the keys of a command are; `args`: the words after its name. */
+/** Returns the key positions of a command. `args` excludes the command name. */
 export function shapeOf(command: KeyedCommand, args: readonly Buffer[]): KeyShape {
   return command.keysOf === undefined ? command : command.keysOf(args);
 }
@@ -35,7 +35,7 @@ export const NO_KEYS = -1;
 /** Returned in place of a slot: the command's keys are in several slots. */
 export const SEVERAL_SLOTS = -2;
 
-/** Number of keys in a command, given the number of words after its name. */
+/** Returns the number of keys in a command. `argumentCount` excludes the command name. */
 export function keyCount({ firstKey, lastKey, keyStep, ownKey }: KeyShape, argumentCount: number): number {
   if (firstKey === 0) return 0;
   const last = lastKey < 0 ? argumentCount + 1 + lastKey : Math.min(lastKey, argumentCount);
@@ -55,7 +55,10 @@ export function firstKeyIn(command: KeyedCommand, args: readonly Buffer[]): Buff
   return keyCount(shape, args.length) === 0 ? undefined : args[keyIndex(shape, 0)];
 }
 
-/** The slot that all keys of a command share, `NO_KEYS`, or `SEVERAL_SLOTS`. `places`: of the keys in the command's bucket. */
+/**
+ * Returns the slot that all keys of a command share, `NO_KEYS`, or `SEVERAL_SLOTS`. `places` maps the keys of the command's
+ * bucket to slots.
+ */
 export function slotOfKeys(places: KeyPlaces, command: KeyedCommand, args: readonly Buffer[]): number {
   const shape = shapeOf(command, args);
   const count = keyCount(shape, args.length);

@@ -1,4 +1,4 @@
-/** Refuses commands of a higher level than the cluster uses: older nodes could not carry them out. */
+/** Rejects commands of a higher level than the cluster uses, because older nodes could not execute them. */
 import { levelOf } from '../base/levels.js';
 import type { CommandDefinition } from './command.js';
 import { quoinExec } from './commands/quoin-exec.js';
@@ -13,7 +13,7 @@ export function levelTooLow(definition: CommandDefinition, level: number): Error
   );
 }
 
-/** Undefined: the command may be used at this level, and so may all commands of a transaction. */
+/** Returns an error if the command, or any command in a transaction, needs a level above `level`. */
 export function refusalAtLevel(
   definition: CommandDefinition,
   args: readonly Buffer[],

@@ -40,17 +40,17 @@ export function unknownBucket(bucketId: number): ErrorReply {
 export interface CommandRunnerHost {
   /** Called when the log has opened a bucket, or changed its policy. */
   bucketOpened(bucket: BucketDescription): void;
-  /** True: there is no other replica, so a damaged record is lost. */
+  /** Returns whether this is the only replica, in which case a damaged record is lost. */
   isAlone(): boolean;
   noteRemoval(removal: Removal): void;
 }
 
 export class CommandRunner {
-  /** Version, time and level for the present command. */
+  /** Version, time and level of the current command. */
   version = 0;
   logTimeMs = 0;
   level = FIRST_LEVEL;
-  /** The slot of the present command, or `NO_SLOT`. */
+  /** The slot of the current command, or `NO_SLOT`. */
   slot = NO_SLOT;
   /** The functions for control commands. */
   readonly control: GroupControl;
@@ -108,14 +108,17 @@ export class CommandRunner {
     };
   }
 
-  /** Another bucket than the command's own, prepared for the present command. */
+  /** Returns an open bucket, which may differ from the command's own, prepared with the current command's version and time. */
   #prepared(bucketId: number): OpenBucket | undefined {
     const open = this.#buckets.get(bucketId);
     open?.keyspace.prepare(this.version, this.logTimeMs, this.logTimeMs, false);
     return open;
   }
 
-  /** `token`: of the first key, or `NO_TOKEN` when it is not known. Throws `RecordDamaged` when a record must be repaired first. */
+  /**
+   * Runs a command. `token` is the token of its first key, or `NO_TOKEN` if that is not known. Throws `RecordDamaged` if a record
+   * must be repaired first.
+   */
   run(
     bucketId: number,
     definition: CommandDefinition,
@@ -145,7 +148,7 @@ export class CommandRunner {
     try {
       const isWhole = reading || definition.internal === true || !open.keyspace.hasDamage;
       if (isWhole) return definition.execute(open.context, args);
-      // It may meet a damaged record when it has already changed others.
+      // The command may hit a damaged record after it has changed others, so its writes must be undoable.
       return allOrNothing(open.keyspace, FREE, () => definition.execute(open.context, args));
     } catch (error) {
       return this.replyToThrown(error);
@@ -183,8 +186,8 @@ export class CommandRunner {
   }
 
   /**
-   * The reply to a command that has met a value of another type, or a record that is damaged on every replica. Any other error is thrown
-   * again, so that the record can be repaired.
+   * Converts an exception to an error reply if the command hit a value of another type, or a record that is damaged on every
+   * replica. Any other error is rethrown, so that the record can be repaired.
    */
   replyToThrown(error: unknown): ErrorReply {
     if (error instanceof Refusal) return error.reply;

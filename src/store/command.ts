@@ -3,7 +3,7 @@
  * them. Adding a command touches its file, the registry's list and its test.
  *
  * A command runs as part of the replicated state machine: `execute` is deterministic, depends only on its context and arguments,
- * and never throws for invalid input (it answers an `ErrorReply`).
+ * and never throws for invalid input (it returns an `ErrorReply`).
  */
 
 import type { KeyPlaces } from '../base/key-places.js';
@@ -19,14 +19,14 @@ import type { BucketDescription } from './types.js';
 import type { UndoList } from './undo-list.js';
 import type { Waiting } from './waiting.js';
 
-/** When and how often a key was used, according to the answering node. */
+/** When and how often a key was used, as seen by the node that serves the request. */
 export interface KeyUse {
   readonly idleMs: number;
   /** Logarithmic count, 0 to 255, that decays with time. */
   readonly frequency: number;
 }
 
-/** Gets a key of a walk, whose value is not read. Returns false to stop. */
+/** Called for each key of a scan, without its value. Returns false to stop. */
 export type KeyVisitor = (token: number, key: Buffer, version: number, expiresAtMs?: number) => boolean;
 
 /** One bucket's keys from a command's point of view: expired keys are absent. The state machine assigns versions. */
@@ -37,21 +37,22 @@ export interface KeySpace {
   find(key: Buffer): EngineRecord | undefined;
   /** Writes a string; `expiresAtMs` 0 = never. The command itself applies the bucket's default TTL (`defaultExpiryMs`). */
   put(key: Buffer, value: Buffer, expiresAtMs: number): void;
-  /** Writes a value in its stored form. A collection that the key has must be the same. */
+  /** Writes a value in its stored form. If the key holds a collection, the value must describe that same collection. */
   putStored(key: Buffer, stored: Buffer, expiresAtMs: number): void;
-  /** Gives what a key has to another key of its slot, whatever that has. */
+  /** Moves a key's value to another key of the same slot, overwriting whatever that key holds. */
   rename(key: Buffer, newKey: Buffer): void;
-  /** Removes a key; false when there was no live one. */
+  /** Removes a key. Returns whether a live key existed. */
   remove(key: Buffer): boolean;
-  /** Changes the expiry of a live key (0 = never), which counts as a write; false: there is no live key. */
+  /** Changes the expiry of a live key (0 = never), which counts as a write. Returns false if there is no live key. */
   setExpiry(key: Buffer, expiresAtMs: number): boolean;
   /** Absolute expiry for a key that is written without one: now + the bucket's TTL, or 0. */
   defaultExpiryMs(): number;
   /** Visits live keys from a token on, in token order, until the visitor returns false. Only slots of this group are included. */
   scan(fromToken: number, toToken: number, visitor: KeyVisitor): void;
   /**
-   * Visits the keys of a range in the order of their bytes; `isReverse`: the last one first; version 0: the key has expired. False: the
-   * order is not known here, and what was visited does not count. Absent: it never is.
+   * Visits the keys of a range in byte order, or in reverse with `isReverse`. An expired key is visited with version 0. Returns
+   * false if the order is not available on this node; the caller must then discard what was visited. Absent: the order is never
+   * available.
    */
   scanInOrder?(
     range: KeyRange,
@@ -69,9 +70,9 @@ export interface KeySpace {
   readonly version: number;
   /** The level of the command's entry, which decides how new collections are stored. Absent: the first. */
   readonly level?: number;
-  /** The command that runs, for clients that are told of changes. */
+  /** The id of the running command, which change notifications to clients include. */
   commandId?: number;
-  /** Where the keys live; absent: spread over all slots. */
+  /** How keys map to slots. Absent: they are spread over all slots. */
   readonly places?: KeyPlaces;
   /** When and how often a live key was used, if that is recorded (buckets with bounds). This call does not count as a use. */
   useOf?(key: Buffer): KeyUse | undefined;
@@ -79,7 +80,10 @@ export interface KeySpace {
   endOfRun?(token: number): number;
   /** The elements of collections; absent where there can be none. */
   openElements?(): Elements;
-  /** From now on the list gets all that is replaced; undefined: not any more. Returns the former list. Absent: what is written here is not kept. */
+  /**
+   * Starts recording everything that is overwritten in `undo`, or stops if that is undefined. Returns the previous list. Absent
+   * in key spaces whose writes are not kept.
+   */
   keepUndo?(undo: UndoList | undefined): UndoList | undefined;
 }
 
@@ -87,7 +91,7 @@ export interface KeySpace {
 export interface GroupControl {
   /** Opens a bucket for commands, or changes the policy of an open one. */
   openBucket(bucket: BucketDescription): void;
-  /** Drops a bucket and removes the group's keys of it; false when it was not open. */
+  /** Drops a bucket and removes this group's keys in it. Returns false if it was not open. */
   dropBucket(bucketId: number): boolean;
   isBucketOpen(bucketId: number): boolean;
   /** Removes every key of this group in every bucket. */
@@ -99,8 +103,8 @@ export interface GroupControl {
   /** Version of a live key, 0 when there is none; undefined when the bucket is not open. */
   versionOf(bucketId: number, key: Buffer): number | undefined;
   /**
-   * Is a key absent, and has it been so ever since the log was at `position`? May return false when another key of its slot has
-   * been written and removed since.
+   * Returns whether the key is absent and has been ever since the log was at `position`. May return false if another key of its
+   * slot has been written and removed since.
    */
   isAbsentSince(bucketId: number, key: Buffer, position: number): boolean;
   /** Runs the command in the arguments of `quoin.with-pieces`. */
@@ -113,12 +117,15 @@ export interface GroupControl {
 
 export interface ExecutionContext {
   readonly keyspace: KeySpace;
-  /** The group's time: the leader's clock as recorded in the log (writes), or the leader's present clock (reads). */
+  /** The group's time: the leader's clock as recorded in the log (writes), or the leader's current clock (reads). */
   readonly nowMs: number;
   readonly bucketId?: number;
-  /** Behaviour that has changed depends on it: the level of the command's entry, or outside a log that of the node. Absent: the first. */
+  /**
+   * The level that selects between old and new behaviour: that of the command's log entry, or of the node outside a log. Absent:
+   * the first.
+   */
   readonly level?: number;
-  /** A number that differs between reads: the only randomness for a read. */
+  /** Seed for commands with random results. It differs between reads, and is their only source of randomness. */
   readonly seed?: number;
   /** Absent where commands run on a key space without a group. */
   readonly control?: GroupControl;
@@ -126,7 +133,7 @@ export interface ExecutionContext {
   readonly scripts?: Scripts;
 }
 
-/** A command that has the same meaning on another clock, and a function that converts its answer back. */
+/** An equivalent command for another clock, and a function that converts its reply back. */
 export interface TranslatedCommand {
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
@@ -150,16 +157,20 @@ export type CommandFlag =
   | 'skip_monitor';
 
 /**
- * Where a command runs: with its keys; in the group that holds the slot of its cursor; in every group (answers are merged); or at
+ * Where a command runs: with its keys; in the group that holds the slot of its cursor; in every group (replies are merged); or at
  * the connection, without the store.
  */
 export type CommandScope = 'keys' | 'cursor' | 'all-groups' | 'connection';
 
 /**
- * How a command behaves in an eventual bucket. `read`: of one key (parts of MGET and similar commands are answered one by one).
- * `write`: blind, unless its options make it read first. `scan`: over many keys, answered by one replica. `flush`: through the
- * cluster map. `read-modify-write`: refused. `joint-read`: of several keys at one moment, refused. `control`: only for the logs
- * of groups.
+ * How a command behaves in an eventual bucket:
+ * - `read`: reads one key (MGET and similar commands are served key by key);
+ * - `write`: a blind write, unless its options make it read first;
+ * - `scan`: covers many keys, and is served by one replica;
+ * - `flush`: goes through the cluster map;
+ * - `read-modify-write`: rejected;
+ * - `joint-read`: reads several keys at one instant, and is rejected;
+ * - `control`: only for the logs of groups.
  */
 export type EventualUse =
   | 'read'
@@ -181,32 +192,38 @@ export interface CommandDefinition {
   readonly id: number;
   /** The level of the cluster from which it may be used (`base/levels.ts`). Absent: the first. */
   readonly level?: number;
-  /** Number of words including the name; negative = at least this many. As in Redis. */
+  /** Number of arguments including the command name; negative means at least this many. As in Redis. */
   readonly arity: number;
   /** The arity at level 1, for a command that has gained arguments since. */
   readonly firstLevelArity?: number;
   readonly flags: readonly CommandFlag[];
-  /** Positions of keys among the words (name = 0); `last` may count from the end (-1 = last). Zero `first`: no keys. */
+  /**
+   * Positions of the keys, where the command name is 0. `lastKey` may count from the end (-1 is the last argument). A `firstKey`
+   * of 0 means no keys.
+   */
   readonly firstKey: number;
   readonly lastKey: number;
   readonly keyStep: number;
-  /** Where the keys are, if the arguments say it. */
+  /** Returns the key positions, for commands where they depend on the arguments. */
   readonly keysOf?: (args: readonly Buffer[]) => KeyShape;
   readonly scope: CommandScope;
   /** Redis's category: `string`, `generic`, `transactions`, `connection`, `server`, `cluster`. */
   readonly category: string;
-  /** The version of Redis that has it first, or of Quoin for a command of its own. Absent: the command is internal. */
+  /** The Redis version that introduced the command, or the Quoin version for Quoin's own commands. Absent: the command is internal. */
   readonly since?: string;
-  /** Categories of its right (`+@dangerous`) that do not follow from its category and flags. */
+  /** ACL categories (`+@dangerous`) that cannot be derived from `category` and `flags`. */
   readonly rightsCategories?: readonly string[];
   readonly summary: string;
-  /** Lower case. Each is a right of its own (`+object|freq`). */
+  /** Subcommand names, in lower case. Each is a separate ACL permission (`+object|freq`). */
   readonly subcommands?: readonly string[];
   /**
    * Access to each key; the last one applies to all further keys. Default: `write` for commands that write, `read` for others.
    */
   readonly keyAccess?: readonly KeyAccess[] | ((args: readonly Buffer[]) => readonly KeyAccess[]);
-  /** When the arguments make it read keys that they do not name (SORT ... BY): the error for a user who may not read all keys. */
+  /**
+   * If the arguments make the command read keys that they do not name (SORT ... BY), returns the error message for a user who may
+   * not read all keys.
+   */
   readonly readsAnyKey?: (args: readonly Buffer[]) => string | undefined;
   /**
    * The syntax after the name, in the notation of `src/api/resp/command-syntax.ts`; `redis-cli` shows it. Absent: the command is
@@ -219,49 +236,58 @@ export interface CommandDefinition {
   readonly peeks?: boolean;
   /** Not available to clients: used by HTTP, embedding and the node itself. */
   readonly internal?: boolean;
-  /** For a command that stores values without looking at them: how many words after each key its value is (`pieces/pieced-run.ts`). */
+  /**
+   * For a command that stores values without inspecting them: the offset from each key to its value in the arguments
+   * (`pieces/pieced-run.ts`).
+   */
   readonly valueAfterKey?: number;
-  /** Bytes that further commands will write, for which there must be room now. */
+  /** Returns the bytes that follow-up commands will write, for which there must already be free space. */
   readonly announcedBytes?: (args: readonly Buffer[]) => number;
   /**
    * For commands whose work grows with a collection: about how many elements it will read or write (`work-estimate.ts`).
-   * The arguments have the right number, but may be invalid.
+   * The number of arguments has been checked, but they may be invalid.
    */
   readonly estimateElements?: (sizes: CollectionSizes, args: readonly Buffer[]) => number;
   /** True when it changes the state and must pass through the log. */
   readonly isWrite: boolean;
   readonly inEventualBuckets: EventualUse;
   /**
-   * For a command over several keys that may be answered key by key when they are in different slots (each part is atomic, the
-   * whole is not): the number of words in one part, and how the parts' answers (in the order of the parts) are merged.
+   * For a multi-key command that may be split by key when its keys are in different slots (each part is atomic, the whole is
+   * not): the number of arguments in one part, and how to merge the parts' replies, which come in the order of the parts.
    */
   readonly split?: { readonly wordsPerPart: number; readonly merge: (replies: readonly Reply[]) => Reply };
-  /** For scope `all-groups`: merges the groups' answers. */
+  /** For scope `all-groups`: merges the groups' replies. */
   readonly merge?: (replies: readonly Reply[], args: readonly Buffer[]) => Reply;
   /** For scope `cursor`: the token at which the command continues. */
   readonly cursorToken?: (args: readonly Buffer[]) => number;
   /**
-   * For scope `cursor`, where the answer is a cursor and a list: the arguments for continuing at a cursor in the next group,
-   * after `found` results. Absent: one group answers.
+   * For scope `cursor`, where the reply is a cursor and a list: returns the arguments for continuing at a cursor in the next
+   * group, after `found` results. Absent: one group serves the whole request.
    */
   readonly resume?: (args: readonly Buffer[], cursor: Buffer, found: number) => readonly Buffer[];
-  /** Refuses invalid arguments before they reach the log. Called when a request arrives, with the words after the name. A script passes its level. */
+  /**
+   * Rejects invalid arguments before they reach the log. Called when a request arrives; `args` excludes the command name. A
+   * script passes its level.
+   */
   readonly validate?: (args: readonly Buffer[], level?: number) => ErrorReply | undefined;
-  /** The arguments for `execute` at a node where CONFIG SET has changed these limits. They have passed `validate`. */
+  /** Rewrites the arguments for `execute` on a node where CONFIG SET has changed these limits. The arguments have passed `validate`. */
   readonly withLimits?: (args: readonly Buffer[], limits: EncodingLimits) => readonly Buffer[];
-  /** Refuses an unknown subcommand, or one with a wrong number of words: MULTI does not queue these, as in Redis. */
+  /** Rejects an unknown subcommand, or one with a wrong number of arguments. As in Redis, MULTI does not queue these. */
   readonly checkSubcommand?: (args: readonly Buffer[]) => ErrorReply | undefined;
-  /** The answer to words that pass `validate` and have no key (`OBJECT HELP`); without it these are refused. */
+  /** Returns the reply for arguments that pass `validate` but have no key (`OBJECT HELP`). Without this function they are rejected. */
   readonly withoutKey?: (args: readonly Buffer[]) => Reply;
   /**
-   * For commands with times of day in their arguments or answers: the same command for a clock that is `aheadMs` ahead; undefined
-   * when nothing changes. See `times-of-day.ts`.
+   * For commands with absolute times in their arguments or replies: returns the equivalent command for a clock that is `aheadMs`
+   * ahead, or undefined if nothing changes. See `times-of-day.ts`.
    */
   readonly onOtherClock?: (args: readonly Buffer[], aheadMs: number) => TranslatedCommand | undefined;
-  /** Such a command with fewer arguments than this has no time of day, because it lacks the options with one. Default: 0. */
+  /**
+   * With fewer arguments than this, the command cannot have an option with an absolute time, so `onOtherClock` is not needed.
+   * Default: 0.
+   */
   readonly timedFromArguments?: number;
-  /** For commands that can wait: what they wait for; undefined: with these arguments they do not. */
+  /** For blocking commands: returns what the command waits for, or undefined if it does not block with these arguments. */
   readonly waitingOf?: (args: readonly Buffer[]) => Waiting | undefined;
-  /** `args`: the words after the name. */
+  /** Executes the command. `args` excludes the command name. */
   readonly execute: (context: ExecutionContext, args: readonly Buffer[]) => Reply;
 }

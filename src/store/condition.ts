@@ -19,7 +19,10 @@ export function parseCondition(text: Buffer): Condition | ErrorReply {
   return parseCount(text) ?? BAD_CONDITION;
 }
 
-/** `version`: of the live key, undefined when there is none. A condition with version 0 requires that the key is absent, as in WATCH. */
+/**
+ * Returns whether the condition holds. `version` is the live key's version, or undefined if there is none. A condition with
+ * version 0 requires that the key is absent, as in WATCH.
+ */
 export function holds(condition: Condition, version: number | undefined): boolean {
   switch (condition) {
     case 'any':

@@ -2,7 +2,7 @@
  * Cursors over the key space. A token has two zero bits at the end, so a cursor is the token divided by four, as a decimal; 0
  * starts, and 0 in a reply ends.
  *
- * A cursor only names a place in the order of tokens. So a key that exists throughout an iteration is returned, whatever is
+ * A cursor only names a position in the order of tokens. So a key that exists throughout an iteration is returned, whatever is
  * written meanwhile, and no node keeps state for cursors. Keys of equal token are never separated. A walk ends at the latest at
  * the end of this group's run of slots; the next group continues from there.
  */

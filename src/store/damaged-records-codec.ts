@@ -5,15 +5,15 @@ import type { EngineRecord } from '../engine/types.js';
 export interface WantedRecord {
   readonly bucketId: number;
   readonly key: Buffer;
-  /** `LOST_VERSION`: it is damaged too. */
+  /** The version of the damaged record, or `LOST_VERSION` if the version is unreadable too. */
   readonly version: number;
-  /** The command that wrote the record: its entry, and its position there; 0: not known. */
+  /** The log index of the command that wrote the record (0 if unknown), and its position in that entry. */
   readonly index: number;
   readonly position: number;
 }
 
 export interface RecordsWanted {
-  /** What the asker has applied: the last entry, and the highest version given up to there. */
+  /** The requester's last applied index, and the highest version assigned up to that entry. */
   readonly appliedIndex: number;
   readonly version: number;
   readonly records: readonly WantedRecord[];
@@ -34,8 +34,10 @@ interface FoundRecord extends EngineRecord {
 }
 
 /**
- * absent: the other replica does not have the record, and has applied the same entries as this one; damaged: the record is damaged there
- * too; unknown: the replicas cannot be compared at present, because they have not applied the same entries.
+ * Why the other replica cannot send a record:
+ * - `absent`: it does not have the record, and has applied the same entries as this one;
+ * - `damaged`: the record is damaged there too;
+ * - `unknown`: the replicas cannot be compared right now, because they have not applied the same entries.
  */
 interface RecordNotFound {
   readonly what: 'absent' | 'damaged' | 'unknown';
@@ -46,7 +48,7 @@ interface RecordNotFound {
 export type GivenRecord = FoundRecord | RecordNotFound;
 
 interface RecordsGiven {
-  /** The asker's `appliedIndex`. */
+  /** The requester's `appliedIndex`. */
   readonly askedIndex: number;
   readonly records: readonly GivenRecord[];
 }

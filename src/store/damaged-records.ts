@@ -8,7 +8,7 @@
  * A replica that has not applied the write yet may have it in its log, and can derive the record from there
  * (`written-record.ts`).
  *
- * Invariant: a key that is written or removed meanwhile is no longer damaged, and a late answer changes nothing.
+ * Invariant: a key that is written or removed meanwhile is no longer damaged, and a late response changes nothing.
  */
 import { decode, encode } from '../base/codec.js';
 import { LIMITS } from '../base/limits.js';
@@ -32,22 +32,25 @@ export interface DamagedRecordsHost {
   readonly buckets: OpenBuckets;
   /** The highest version assigned up to the last applied entry. */
   version(): number;
-  /** The command and entry that have written a record; undefined: it came with its slot, or the entry is too old. */
+  /**
+   * Returns the entry and command that wrote a record, or undefined if the record was transferred with its slot or the entry is
+   * too old.
+   */
   commandOf(slot: number, version: number): LoggedCommand | undefined;
-  /** Is the slot missing, or ahead of the applied entries? */
+  /** Returns whether the slot is missing, or ahead of the applied entries. */
   readonly isUnsettled: (slot: number) => boolean;
 }
 
-/** Records requested at once. */
+/** Maximum number of records in one request. */
 const MOST_TOGETHER = 64;
 
-/** The state of a replica that is asked for records. */
+/** The state of the source replica, from which records are requested. */
 export interface DonorState {
-  /** Undefined: the state is missing. */
+  /** Undefined if the replica has no valid state. */
   readonly appliedIndex: number | undefined;
-  /** Does it still have records of an earlier state? One with the requested version can be used. */
+  /** Whether the replica still has records of an earlier state. Such a record can be used if it has the requested version. */
   readonly hasFormerRecords: boolean;
-  /** An entry of the log, which is the same on all replicas; undefined: there is none. */
+  /** Returns the payload of a log entry that is the same on all replicas, or undefined if there is none. */
   payloadOf(index: number): Buffer | undefined;
 }
 
@@ -56,7 +59,7 @@ export interface DamagedRecord {
   readonly part: DamagedPart;
 }
 
-/** The state of a record after an answer. */
+/** The state of a damaged record after a response. */
 export type RecordOutcome = 'repaired' | 'damaged' | 'unknown';
 
 export class DamagedRecords {
@@ -84,7 +87,7 @@ export class DamagedRecords {
     return slots;
   }
 
-  /** No replica has the record. */
+  /** Marks the record as lost: no replica has it. */
   lose({ bucketId, part }: DamagedRecord): void {
     this.#host.buckets.get(bucketId)?.keyspace.engine.damage.lose(part);
   }
@@ -97,7 +100,7 @@ export class DamagedRecords {
     return encode(recordsWanted, { appliedIndex, version: this.#host.version(), records });
   }
 
-  /** The answer to another replica's request. Records that do not fit are requested again. */
+  /** Builds the response to another replica's request. Records that do not fit are requested again. */
   encodeGiven(body: Buffer, donor: DonorState): Buffer {
     const wanted = decode(recordsWanted, body);
     const records: GivenRecord[] = [];
@@ -134,7 +137,7 @@ export class DamagedRecords {
     return version === LOST_VERSION ? undefined : this.#host.commandOf(slotOfToken(fromToken), version);
   }
 
-  /** The record according to the log. */
+  /** Derives the record's value from the log entry that wrote it, if possible. */
   #written(
     bucketId: number,
     key: Buffer,
@@ -171,7 +174,7 @@ export class DamagedRecords {
     }
   }
 
-  /** Restores a record from the log that this replica has applied. False: the log does not have it. */
+  /** Restores a record from the log that this replica has applied. Returns false if the log does not have it. */
   restoreFromLog({ bucketId, part }: DamagedRecord, payloadOf: DonorState['payloadOf']): boolean {
     const { key, version } = part;
     const command = this.#commandOf(part);

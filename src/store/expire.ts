@@ -1,5 +1,5 @@
 /**
- * Implements EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT: set when a key expires, if a condition on its present expiry holds. A time
+ * Implements EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT: set when a key expires, if a condition on its current expiry holds. A time
  * in the past removes the key.
  */
 import { isWord, quotedWord } from './arguments.js';
@@ -12,9 +12,9 @@ export interface Conditions {
   withoutExpiry: boolean;
   /** XX: only a key that expires. */
   withExpiry: boolean;
-  /** GT: only to a later time than the present one; no expiry counts as the latest. */
+  /** GT: only to a later time than the current one; no expiry counts as the latest. */
   later: boolean;
-  /** LT: only to an earlier time than the present one. */
+  /** LT: only to an earlier time than the current one. */
   earlier: boolean;
 }
 
@@ -43,7 +43,7 @@ function parseConditions(args: readonly Buffer[]): Conditions | ErrorReply {
   return conditions;
 }
 
-/** `present`: when it expires now; 0 = never. */
+/** Returns whether the conditions allow the new expiry `at`. `present` is the key's current expiry; 0 = never. */
 export function areMet(conditions: Conditions, present: number, at: number): boolean {
   if (conditions.withoutExpiry && present !== 0) return false;
   if (conditions.withExpiry && present === 0) return false;

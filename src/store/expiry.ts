@@ -1,8 +1,8 @@
 /**
  * Expiry arguments: the units and bases that SET, GETEX, SETEX and EXPIRE share, with Redis's checks in Redis's order.
  *
- * Departure: Redis keeps expiry in 64 bits; Quoin keeps safe integers (until the year 287396). A later time is stored as the
- * greatest safe integer. Level 1 rejects it as an invalid expire time.
+ * Difference from Redis: Redis keeps expiry in 64 bits; Quoin keeps safe integers (until the year 287396). A later time is stored
+ * as the greatest safe integer. Level 1 rejects it as an invalid expire time.
  */
 import { HIGHEST_LEVEL, levelOf } from '../base/levels.js';
 import {
@@ -35,7 +35,7 @@ const PXAT_WORD = Buffer.from('PXAT');
 const INT64_MAX_SECONDS = INT64_MAX / 1000n;
 const INT64_MIN_SECONDS = INT64_MIN / 1000n;
 
-/** The unit that an option word names. */
+/** Returns the unit that an option such as EX names. */
 export function expiryUnit(word: Buffer): ExpiryUnit | undefined {
   if (isWord(word, 'EX')) return EX;
   if (isWord(word, 'PX')) return PX;
@@ -45,8 +45,8 @@ export function expiryUnit(word: Buffer): ExpiryUnit | undefined {
 }
 
 /**
- * The absolute expiry for an argument at the clock's time. With `positiveOnly` zero and less are refused (SET and similar commands);
- * without it they are times in the past (EXPIRE).
+ * The absolute expiry for an argument at the clock's time. With `positiveOnly` zero and less are rejected (SET and similar
+ * commands); without it they are times in the past (EXPIRE).
  */
 export function expiryFrom(
   argument: Buffer,
@@ -69,7 +69,7 @@ export function expiryFrom(
   return overflows || levelOf(clock) < 2 ? invalidExpireTime(commandName) : Number.MAX_SAFE_INTEGER;
 }
 
-/** Refuses an expiry argument that is invalid at any time. */
+/** Rejects an expiry argument that is invalid at any time. */
 export function checkExpiry(
   argument: Buffer,
   unit: ExpiryUnit,
@@ -84,7 +84,7 @@ export function checkExpiry(
 /** An absolute time in milliseconds for a clock that is `aheadMs` ahead; undefined when the clock makes no difference. */
 export function expiryOnOtherClock(argument: Buffer, unit: ExpiryUnit, aheadMs: number): Buffer | undefined {
   const value = parseInteger(argument);
-  // The argument is refused, or in the past for any clock.
+  // The argument will be rejected, or is in the past for any clock.
   if (typeof value !== 'number' || value <= 0) return undefined;
   const at = (unit.seconds ? value * 1000 : value) + aheadMs;
   return at > Number.MAX_SAFE_INTEGER ? undefined : integerText(Math.max(1, at));
@@ -100,7 +100,7 @@ export function optionsOnOtherClock(
   for (let i = first; i + 1 < args.length; i++) {
     const unit = expiryUnit(args[i]!);
     if (unit === undefined) continue;
-    // A second unit is refused.
+    // A second unit is rejected by the command, so a relative unit means that there is nothing to translate.
     if (!unit.absolute) return undefined;
     const at = expiryOnOtherClock(args[i + 1]!, unit, aheadMs);
     if (at === undefined) return undefined;

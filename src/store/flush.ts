@@ -1,4 +1,7 @@
-/** The one option of FLUSHDB and FLUSHALL. SYNC and ASYNC have the same effect here: the keys are removed when OK is answered. */
+/**
+ * Checks the only option of FLUSHDB and FLUSHALL. SYNC and ASYNC have the same effect here: the keys are gone by the time OK is
+ * returned.
+ */
 import { isWord, SYNTAX_ERROR } from './arguments.js';
 import type { ErrorReply } from './reply.js';
 

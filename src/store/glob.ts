@@ -2,8 +2,8 @@
  * Redis's glob patterns over bytes: `*`, `?`, `[a-z]`, `[^a-z]` and `\` before a literal character.
  *
  * The pattern is compiled to segments of single-byte matchers, with stars between them. The first and the last segment have fixed
- * positions, and each other one takes its leftmost match, so nothing is ever tried twice. A pattern is compiled only as far as a
- * text is long, which bounds its memory.
+ * positions, and each other one takes its leftmost match, so nothing is ever tried twice. A pattern is compiled lazily, only up
+ * to the length of the text, which bounds its memory.
  *
  * Kept from Redis on purpose: an unclosed `[` extends to the end of the pattern; the ends of a range may be in any order and
  * compare as signed bytes; an empty text matches only the empty pattern and the plain `*`.
@@ -18,7 +18,7 @@ const CARET = 0x5e;
 const DASH = 0x2d;
 const BACKSLASH = 0x5c;
 
-/** Longer segments are not tried at each position. */
+/** Segments up to this length are found by trying each position. Longer ones use a faster search. */
 const MAX_SHORT_SEGMENT = 16;
 
 type Matcher = 'any' | number | Uint8Array;
@@ -66,7 +66,7 @@ function findByShiftAnd(segment: readonly Matcher[], text: Buffer, start: number
 }
 
 export class GlobPattern {
-  /** The plain `*`. */
+  /** Whether the pattern is the plain `*`. */
   readonly matchesAll: boolean;
   readonly #pattern: Buffer;
   readonly #segments: Matcher[][] = [[]];
@@ -133,7 +133,7 @@ export class GlobPattern {
     return at;
   }
 
-  /** Returns whether the pattern certainly matches every text that begins with this. */
+  /** Returns whether the pattern certainly matches every text that begins with `prefix`. */
   matchesAllWith(prefix: Buffer): boolean {
     if (!this.#compileFor(prefix.length)) return false;
     const segments = this.#segments;

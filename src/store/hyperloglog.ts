@@ -16,7 +16,7 @@ import { ErrorReply } from './reply.js';
 
 const INDEX_BITS = 14;
 const REGISTERS = 2 ** INDEX_BITS;
-/** The bits of a hash that do not choose the register. A register is at most one more. */
+/** The number of hash bits that do not select the register. A register's value is at most this plus one. */
 const RANK_BITS = 64 - INDEX_BITS;
 const REGISTER_BITS = 6;
 const REGISTER_MASK = 2 ** REGISTER_BITS - 1;
@@ -52,7 +52,7 @@ export const EMPTY_SKETCH = Buffer.concat([
   Buffer.of(0x7f, 0xff),
 ]);
 
-/** Throws `Refusal` for any other string. The functions below take only sketches that have passed. */
+/** Throws `Refusal` unless the string is a sketch. The functions below accept only sketches that have passed this check. */
 export function checkSketch(value: Buffer): Buffer {
   const hasHeader = value.length >= HEADER_BYTES && MAGIC.equals(value.subarray(0, MAGIC.length));
   if (!hasHeader || (isDense(value) ? value.length !== DENSE_BYTES : value[ENCODING_AT] !== SPARSE))

@@ -1,17 +1,18 @@
 /**
  * One bucket of one group from the commands' point of view: the engine's records of the group's slots, with expiry applied.
  *
- * Expiry: a write uses only log time and removes expired records that it meets, so that every replica does the same. A read uses
- * the leader's clock. When it meets a key that has expired by that clock but not yet by the log, the answer 'absent' could be
- * reverted by a later leader whose clock is behind. Then it reports this (`clockBehind`), and the replica first advances the
- * log's time.
+ * Expiry: a write uses only log time and removes expired records that it encounters, so that every replica does the same. A read
+ * uses the leader's clock. When it encounters a key that has expired by that clock but not yet by the log, the answer 'absent'
+ * could be reverted by a later leader whose clock is behind. Then it reports this (`clockBehind`), and the replica first advances
+ * the log's time.
  *
  * Idle time (a bucket with a `keeper`) is known only to the leader: its reads count as uses there, and a follower knows only of
- * writes. So a key is removed by a command that the leader puts into the log. When a read of the leader meets a key that has been
- * idle for too long it treats it as absent (`idleMet`), but may answer so only once the log does too.
+ * writes. So a key is removed by a command that the leader puts into the log. When a read on the leader encounters a key that has
+ * been idle for too long, it treats the key as absent (`idleMet`), but may reply only once the key is absent according to the log
+ * too.
  *
- * A collection is stored as a head, and its elements are in a key space of their own (`collections/element-space.ts`). So is a
- * large string with its pieces (`pieces/pieced-string.ts`).
+ * A collection is stored as a metadata record (its head), and its elements are in a key space of their own
+ * (`collections/element-space.ts`). The same holds for a large string and its chunks (`pieces/pieced-string.ts`).
  */
 import { type KeyPlaces, placesOf } from '../base/key-places.js';
 import type { KeyRange } from '../base/key-range.js';
@@ -44,11 +45,11 @@ export interface UseOptions {
   readonly hidesIdle: boolean;
 }
 
-/** What a key space uses of its group and node. */
+/** The parts of its group and node that a key space depends on. */
 export interface KeySpaceParts {
   readonly engine: Engine;
   readonly slots: SlotSet;
-  /** True for slots that the present entry must not change, because a snapshot already reflects it. */
+  /** True for slots that the current entry must not change, because a snapshot already reflects it. */
   readonly isReflected: (slot: number) => boolean;
   readonly removed: RemovalNotes;
   readonly copies: RecordCopies;
@@ -63,10 +64,10 @@ export interface KeySpaceParts {
 
 const UNNOTICED: UseOptions = { counts: false, hidesIdle: false };
 
-/** What a record costs a script besides its value. */
+/** The bytes that each record is charged against a script's budget, in addition to its value. */
 const BYTES_OF_RECORD = 128;
 
-/** The result of a read; undefined: no replica has the record any more. */
+/** Returns the result of `read`, or undefined if the record is lost on all replicas. */
 function unlessLost(read: () => EngineRecord | undefined): EngineRecord | undefined {
   try {
     return read();
@@ -86,9 +87,9 @@ export class BucketKeySpace implements KeySpace {
   readonly #removed: RemovalNotes;
   readonly #copies: RecordCopies;
   readonly #feed: ChangeFeed;
-  /** Undefined: there are no collections, as far as this replica knows. */
+  /** The key space of collection elements. Undefined while this replica knows of no collections. */
   #elements: ElementSpace | undefined;
-  /** Gets what is replaced, if that may have to be undone. */
+  /** Collects the replaced records while changes may have to be undone. */
   protected undo: UndoList | undefined;
 
   version = 0;
@@ -98,21 +99,24 @@ export class BucketKeySpace implements KeySpace {
   changedAt = 0;
   nowMs = 0;
   clockBehind = false;
-  /** Present while a command runs that has come in pieces. Other commands store strings whole, as they did in earlier versions of Quoin. */
+  /** Set while a command runs that arrived in chunks. Other commands store strings whole, as they did in earlier versions of Quoin. */
   cutting: Cutting | undefined;
-  /** Present in a bucket with bounds. */
+  /** Set for a bucket with retention limits (idle time or memory). */
   keeper: RetentionKeeper | undefined;
-  /** Keys met by the present read that have been idle for too long. */
+  /** Keys that the current read has encountered and that have been idle for too long. */
   idleMet: { readonly key: Buffer; readonly version: number }[] = [];
   #use = UNNOTICED;
   #reading = false;
   #logTimeMs = 0;
   /** False once a complete walk has found no record that expires, and none was written since: then no search is needed. */
   #mayExpire = true;
-  /** The walk of `findExpired`: its progress without a gap, and whether it has found a record that expires. */
+  /**
+   * The state of the `findExpired` scan: the key hash that it has reached without a gap, and whether it has seen a record with an
+   * expiry.
+   */
   #walkedTo = -1;
   #walkMetExpiry = false;
-  /** The last key whose token was computed: a command asks for the same key several times. */
+  /** Caches the hash (token) of the last key, because a command accesses the same key several times. */
   #lastKey: Buffer = NO_BYTES;
   #lastToken: number;
   readonly #emptyToken: number;
@@ -146,7 +150,7 @@ export class BucketKeySpace implements KeySpace {
     this.#elements?.prepare(version, nowMs, logTimeMs, reading);
   }
 
-  /** Are records damaged, here or among the elements of collections? */
+  /** Whether any records are damaged, here or among the elements of collections. */
   get hasDamage(): boolean {
     return this.engine.damage.size > 0 || this.#elements?.hasDamage === true;
   }
@@ -168,13 +172,13 @@ export class BucketKeySpace implements KeySpace {
     return former;
   }
 
-  /** Puts back what was replaced. Undefined: there was no record. */
+  /** Restores a replaced record. `record` is undefined if the key did not exist. */
   putBack(key: Buffer, record: EngineRecord | undefined): void {
     if (record === undefined) this.uninstall(key);
     else this.install(key, record.value, record.version, record.expiresAtMs);
   }
 
-  /** Sets a key's token when the caller knows it; to be called after `prepare`. */
+  /** Caches a key's hash (token) when the caller already knows it. Must be called after `prepare`. */
   noteToken(key: Buffer, token: number): void {
     this.#lastKey = key;
     this.#lastToken = token;
@@ -211,12 +215,15 @@ export class BucketKeySpace implements KeySpace {
     return undefined;
   }
 
-  /** Notes that a read has met something that has expired at this time. */
+  /** Sets `clockBehind` if a read has encountered something that has expired at this time, which log time has not reached yet. */
   noteClock(expiresAtMs: number): void {
     if (this.#reading && expiresAtMs > this.#logTimeMs) this.clockBehind = true;
   }
 
-  /** Has the record that was just found been idle for too long? If not the access counts as a use. */
+  /**
+   * Returns whether the record that was just found must be hidden because it has been idle for too long. Otherwise the access may
+   * count as a use.
+   */
   #isIdle(keeper: RetentionKeeper, token: number, key: Buffer, record: EngineRecord): boolean {
     if (this.#use.hidesIdle && keeper.isIdleFor(keeper.access.idleMsOfFound())) {
       this.idleMet.push({ key, version: record.version });
@@ -239,14 +246,17 @@ export class BucketKeySpace implements KeySpace {
     if (this.#feed.isKept) this.#noteChange('put', this.tokenOf(key), key, stored, expiresAtMs);
   }
 
-  /** Returns whether the present command has left a key with this stored value. It does not count as a use. */
+  /** Returns whether the current command has written this stored value to the key. The check does not count as a use. */
   hasWritten(key: Buffer, stored: Buffer): boolean {
     const token = this.tokenOf(key);
     if (this.engine.versionOf(token, key) !== this.version) return false;
     return this.engine.get(token, key)?.value.equals(stored) === true;
   }
 
-  /** To be called before a record is replaced or removed: it may be the head of a collection or of pieces. */
+  /**
+   * Must be called before a record is replaced or removed, because it may be the metadata of a collection or a chunked string,
+   * whose elements have to go too.
+   */
   #leaveElements(token: number, key: Buffer): void {
     const slot = slotOfToken(token);
     if (this.#elements === undefined || this.#elements.engine.keyCountInSlot(slot) === 0) return;
@@ -278,12 +288,15 @@ export class BucketKeySpace implements KeySpace {
     else this.undo.hold(this, change);
   }
 
-  /** Passes a final change to the feed. Its value is in stored form; no script may pay for reading its chunks. */
+  /**
+   * Passes a change that can no longer be undone to the feed. Its value is in stored form; reading its chunks must not be charged
+   * to a script.
+   */
   publish(change: Change): void {
     this.#feed.note(this.bucket.id, change, () => shownUnder(this, change.key, change));
   }
 
-  /** Gives a record the state in which a script has left it on the leader. */
+  /** Applies the effect that a script had on a record when it ran on the leader. */
   applyEffect({ key, record, change }: Effect): void {
     if (record === undefined) this.uninstall(key);
     else this.install(key, record.value, this.version, record.expiresAtMs);
@@ -312,7 +325,7 @@ export class BucketKeySpace implements KeySpace {
     this.engine.put(token, key, value, version, expiresAtMs);
   }
 
-  /** To be called before each change of a record. */
+  /** Saves the old record for undo. Must be called before each change of a record. */
   #noteReplaced(token: number, key: Buffer, writtenBytes: number): void {
     if (this.undo === undefined) return;
     this.undo.spend(writtenBytes + BYTES_OF_RECORD);
@@ -320,7 +333,7 @@ export class BucketKeySpace implements KeySpace {
     this.undo.add(this, key, replaced);
   }
 
-  /** Removes a record that `install` has written. False: there was none. */
+  /** Removes a record that `install` has written. Returns whether it existed. */
   uninstall(key: Buffer): boolean {
     return this.#removeRecord(this.tokenOf(key), key);
   }
@@ -360,7 +373,7 @@ export class BucketKeySpace implements KeySpace {
     return this.#remove(token, key, version, 'expire');
   }
 
-  /** `version`: of the record. */
+  /** `version` is that of the removed record. */
   #remove(token: number, key: Buffer, version: number, type: ChangeType): boolean {
     this.#noteRemoved(token, version);
     this.#feed.countChange(this.bucket.id, type);
@@ -375,7 +388,7 @@ export class BucketKeySpace implements KeySpace {
     else this.#removed.note(slot, version);
   }
 
-  /** The newest version of a removed record that may have had this key; 0: there is none. */
+  /** Returns the newest version of a removed record that may have had this key, or 0 if there is none. */
   newestRemoved(key: Buffer): number {
     const token = this.tokenOf(key);
     const slot = slotOfToken(token);
@@ -447,7 +460,7 @@ export class BucketKeySpace implements KeySpace {
     return keyOrder.walk(range, isReverse, (key) => visitor(key, this.#liveVersionOf(key)));
   }
 
-  /** 0: there is no such key. The value is not read. */
+  /** Returns the key's version without reading its value, or 0 if the key does not exist. */
   #liveVersionOf(key: Buffer): number {
     const token = this.places.tokenOf(key);
     let found = 0;
@@ -518,12 +531,12 @@ export class BucketKeySpace implements KeySpace {
     this.engine.clearSlot(slot);
   }
 
-  /** Removes records that do not belong to the present state. */
+  /** Removes the records of these slots, which do not belong to the current state. */
   discard(slots: readonly number[]): void {
     for (const slot of slots) this.clearSlot(slot);
   }
 
-  /** Removes all records from one token to before another, including damaged ones. */
+  /** Removes all records with key hashes in [`fromToken`, `toToken`), including damaged ones. */
   clearRange(fromToken: number, toToken: number): void {
     const present: { readonly token: number; readonly key: Buffer }[] = [];
     this.engine.scanVersions(fromToken, toToken, (token, key) => {
@@ -535,7 +548,7 @@ export class BucketKeySpace implements KeySpace {
       if (part.key !== undefined) this.engine.discardDamaged(part.fromToken, part.key);
   }
 
-  /** Replaces all records from one token to before another with these. */
+  /** Replaces all records with key hashes in [`fromToken`, `toToken`) with `records`. */
   replaceRange(fromToken: number, toToken: number, records: readonly MovedRecord[]): void {
     const missing = new Map<string, MovedRecord>();
     for (const record of records) {
@@ -574,8 +587,8 @@ export class BucketKeySpace implements KeySpace {
   }
 
   /**
-   * Visits up to `maxKeys` records between two tokens, whatever their expiry, and reports those expired at `nowMs`. Returns the
-   * token to continue with. Keys of equal token are never separated.
+   * Visits up to `maxKeys` records in a range of key hashes (tokens), whatever their expiry, and reports those that have expired
+   * at `nowMs`. Returns the hash to continue with. Keys with the same hash are never separated.
    */
   findExpired(
     fromToken: number,
@@ -616,7 +629,7 @@ export class BucketKeySpace implements KeySpace {
   }
 }
 
-/** The keys of a bucket that is not open: none. Control commands run on it. */
+/** The empty key space of a bucket that is not open. Control commands run on it. */
 export const CLOSED_KEY_SPACE: KeySpace = {
   version: 0,
   get: () => undefined,

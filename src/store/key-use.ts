@@ -11,7 +11,7 @@ const BITS: Readonly<Record<KeyAccess, number>> = {
   both: READS | WRITES,
 };
 
-/** The bits that a key pattern must have for the nth key of a command. `args`: the words after the name. */
+/** Returns the bits that a key pattern must have for the nth key of a command. `args` are the arguments after the command name. */
 export function useOfKey(
   {
     isWrite,

@@ -11,12 +11,12 @@ import type { KeyPlaces } from '../base/key-places.js';
 import type { Engine } from '../engine/types.js';
 import { COMMANDS_HEADER_BYTES, SUB_BATCH_COUNT_AT } from './batch.js';
 
-/** More at a time would evict each other from the processor's cache. */
+/** Maximum number of keys that are prefetched together. More would evict each other from the CPU cache. */
 const MOST_TOGETHER = 128;
-/** Fewer are not worth the walk. */
+/** Prefetching fewer keys than this is not worth the cost. */
 const LEAST_TOGETHER = 4;
 
-/** Returned in place of a token: the command has no arguments, or its bucket is not open yet. */
+/** Returned instead of a key hash (token) if the command has no arguments, or its bucket is not open yet. */
 export const NO_TOKEN = -1;
 
 const NO_BYTES = Buffer.alloc(0);
@@ -32,9 +32,9 @@ export class KeysAhead {
   readonly #tokens = new Float64Array(MOST_TOGETHER);
   #payload: Buffer = NO_BYTES;
   #reader = new ByteReader(this.#payload);
-  /** Commands of the present sub-batch that were not read yet. */
+  /** Number of commands in the current sub-batch that have not been read yet. */
   #remaining = 0;
-  /** Number of tokens that were read, and the next one to return. */
+  /** Number of key hashes in `#tokens`, and the index of the next one to return. */
   #count = 0;
   #next = 0;
 
@@ -50,7 +50,7 @@ export class KeysAhead {
     this.#next = 0;
   }
 
-  /** The token of the next command's first argument, or `NO_TOKEN`. To be called once for each command. */
+  /** Returns the key hash (token) of the next command's first argument, or `NO_TOKEN`. Must be called once for each command. */
   next(): number {
     if (this.#next === this.#count) this.#read();
     invariant(this.#next < this.#count, 'a command has no token');
@@ -93,7 +93,7 @@ export class KeysAhead {
     this.#reader = new ByteReader(payload, Math.min(COMMANDS_HEADER_BYTES, payload.length));
   }
 
-  /** Skips the other arguments. */
+  /** Returns the key hash of a command's first argument, and skips the other arguments. */
   #firstArgument(reader: ByteReader, places: KeyPlaces | undefined): number {
     const argumentCount = reader.varint();
     if (argumentCount === 0) return NO_TOKEN;

@@ -1,40 +1,45 @@
 /**
- * Locks, as records of their bucket. It is the recipe of etcd (`client/v3/concurrency/mutex.go`): who wants a lock joins its queue, and the first one whose
- * lease runs holds it. The token by which the store refuses former holders is Chubby's sequencer (Burrows, "The Chubby lock service", OSDI 2006, 2.4).
+ * Locks, stored as records of their bucket. This follows the recipe of etcd (`client/v3/concurrency/mutex.go`): a client that
+ * wants a lock joins its queue, and the first one with a live lease holds it. The fencing token, by which the store rejects
+ * former holders, is Chubby's sequencer (Burrows, "The Chubby lock service", OSDI 2006, 2.4).
  *
  *   {lock:NAME}        the tokens in the queue, in the order in which they came, with spaces between them
  *   {lock:NAME}TOKEN   the lease of a token: it lives as long as this record. Its value is the key of the queue
  *
- * Where the keys of a bucket live together, the second key is {lock}TOKEN: there a write can be checked by its token alone.
+ * Where the keys of a bucket are kept together in one slot, the second key is {lock}TOKEN: there a write can be checked by its
+ * token alone.
  *
  * Invariants:
- * - a token is the version of the command that gave it out, so later ones are greater, and none comes twice;
- * - a lease that has ended never begins again, and tokens enter the queue at its end alone: so the holder changes only when its lease has ended;
- * - at each point of the log `isHeldBy` is true for one token of a lock at most. A write is checked at its own point of the log, so no two holders can
- *   both write: from the first point on at which the next one holds the lock, every write of the former one is refused.
+ * - a token is the version of the command that issued it, so later ones are greater, and none is issued twice;
+ * - a lease that has ended never begins again, and tokens join the queue only at its end, so the holder changes only when its
+ *   lease has ended;
+ * - at each point of the log `isHeldBy` is true for one token of a lock at most. A write is checked at its own point of the log,
+ *   so no two holders can
+ *   both write: once the next one holds the lock, every write of the former one is rejected.
  *
- * Departure from etcd: the queue is a record of its own, so that locks also work where keys have no order. When it is lost (deleted by hand, or evicted)
+ * Departure from etcd: the queue is a record of its own, so that locks also work where keys have no order. When it is lost
+ * (deleted by hand, or evicted)
  * all its tokens are void.
  */
 import { LIMITS } from '../base/limits.js';
 import type { ExecutionContext, KeySpace } from './command.js';
 import { ErrorReply } from './reply.js';
 
-/** The queue outlives its leases, and is gone some time after the last of them. */
+/** TTL of the queue record, which outlives its leases and expires some time after the last of them. */
 const QUEUE_KEPT_MS = 86_400_000;
-/** Much less than the queue is kept. */
+/** The longest lease. It is much shorter than `QUEUE_KEPT_MS`. */
 export const MAX_LEASE_MS = 3_600_000;
 
 export const LOCK_LOST = ErrorReply.of('LOCK_LOST', 'the token does not hold its lock any more');
 
-/** The record of a lock's queue. All records of a lock are in its slot. */
+/** Returns the key of a lock's queue. All records of a lock are in the same slot. */
 export function lockKeyOf(name: Buffer): Buffer {
   return Buffer.concat([Buffer.from('{lock:'), name, Buffer.from('}')]);
 }
 
 export interface PlaceInQueue {
   readonly token: number;
-  /** The lease that must end before this one's turn comes; undefined: the token holds the lock. */
+  /** The live lease directly ahead in the queue, which must end first. Undefined if the token holds the lock. */
   readonly ahead: { readonly key: Buffer; readonly endsInMs: number } | undefined;
 }
 
@@ -47,7 +52,7 @@ export class Locks {
     this.#nowMs = nowMs;
   }
 
-  /** Joins the queue; undefined: it is full. */
+  /** Joins the lock's queue. Returns undefined if the queue is full. */
   join(lock: Buffer, leaseMs: number): PlaceInQueue | undefined {
     const queue = this.#queueOf(lock);
     if (queue.length >= LIMITS.maxLockQueue) return undefined;
@@ -55,7 +60,7 @@ export class Locks {
     return this.#begin(lock, queue, queue.length - 1, leaseMs);
   }
 
-  /** Renews a lease; undefined: it has ended. */
+  /** Renews a lease. Returns undefined if it has already ended. */
   renew(lock: Buffer, token: number, leaseMs: number): PlaceInQueue | undefined {
     const queue = this.#queueOf(lock);
     const place = queue.indexOf(token);
@@ -63,7 +68,7 @@ export class Locks {
     return this.#begin(lock, queue, place, leaseMs);
   }
 
-  /** Ends a lease; false: it had ended. */
+  /** Ends a lease. Returns false if it had already ended. */
   leave(lock: Buffer, token: number): boolean {
     const queue = this.#queueOf(lock);
     const others = queue.filter((other) => other !== token);
@@ -74,7 +79,7 @@ export class Locks {
     return wasAlive;
   }
 
-  /** For buckets whose keys live together. */
+  /** Returns whether the fencing token holds its lock. Works only in buckets whose keys are kept together. */
   isHeldBy(token: number): boolean {
     const lease = this.#keyspace.get(this.#leaseKeyOf(undefined, token));
     return lease !== undefined && this.#queueOf(lease.value)[0] === token;
@@ -84,7 +89,7 @@ export class Locks {
     const token = queue[place]!;
     const length = queue.length;
     let ahead: PlaceInQueue['ahead'];
-    // Leases that have ended in front of it leave the queue.
+    // Finds the nearest live lease ahead of this one, and removes the expired ones in between from the queue.
     for (let before = place - 1; before >= 0 && ahead === undefined; before--) {
       const key = this.#leaseKeyOf(lock, queue[before]!);
       const lease = this.#keyspace.get(key);
@@ -105,10 +110,11 @@ export class Locks {
     return Buffer.concat([head, Buffer.from(String(token))]);
   }
 
-  /** A record of another form, which was written by hand, is an empty queue. */
+  /** Reads a lock's queue. A malformed record, which a user has written by hand, counts as an empty queue. */
   #queueOf(lock: Buffer): number[] {
     const text = this.#keyspace.get(lock)?.value.toString('latin1') ?? '';
-    // A repeated group would overflow the stack of the regular expression on a long value.
+    // The pattern looks for malformed text, because matching valid text needs a repeated group, which would overflow the regex
+    // stack on a long value.
     return /^$|[^\d ]|^ | $| {2}/.test(text) ? [] : text.split(' ').map(Number);
   }
 

@@ -1,6 +1,6 @@
 /**
- * The versions that a group's log assigns to the writes of its commands. An entry begins with its time, in milliseconds since
- * 2024 times 8192, or with one above all earlier versions, whichever is greater; each command takes the next one. So a new
+ * The versions that a group's log assigns to the writes of its commands. An entry's first version is its time, in milliseconds
+ * since 2024 times 8192, or one above all earlier versions, whichever is greater; each command takes the next one. So a new
  * cluster with the addresses of an earlier one does not repeat its versions, and neither does a bucket that is created again with
  * another replication.
  *
@@ -20,12 +20,15 @@ import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../base/eventual-version.js';
 import { LIMITS } from '../base/limits.js';
 
 const VERSIONS_PER_COUNTED_ENTRY = LIMITS.maxCommandsPerEntry;
-/** Relative to 2024: in August 2056. Above it there are 2^49 versions, 17 years of a million writes a second. */
+/**
+ * The last time that versions are derived from, in milliseconds since 2024: August 2056. Above it there are 2^49 versions, enough
+ * for 17 years at a million writes a second.
+ */
 const LAST_TIMED_MS = 2 ** 40 - 2 ** 36;
-/** Entries whose versions are remembered: more than the log keeps behind a checkpoint. */
+/** Number of entries whose versions are remembered. It is more than the log retains before a checkpoint. */
 const MOST_REMEMBERED = 4096;
 
-/** The place of a command in the log. */
+/** The position of a command in the log. */
 export interface LoggedCommand {
   readonly index: number;
   readonly position: number;
@@ -40,11 +43,11 @@ export function nextFirstVersion(latest: number, logTimeMs: number): number {
   return Math.max(latest + 1, firstVersionAt(logTimeMs));
 }
 
-/** `latest`: the version that the log has reached; all assigned ones are below it. */
+/** In all methods, `latest` is the version that the log has reached; all assigned versions are below it. */
 export class LogVersions {
   /** For counted entries: the version that index 0 would have. */
   #countedBase = 0;
-  /** The first version that was based on time; 0: none. */
+  /** The first time-based version, or 0 if there has been none. */
   #timedFrom = 0;
   /** The latest entries with commands, and the first version of each; both ascend. */
   #indexes: number[] = [];
@@ -61,13 +64,13 @@ export class LogVersions {
   /** `firstOf` for an entry of format 1, and for one that moves slots. */
   firstOfCounted(index: number, latest: number): number {
     const counted = this.#countedBase + index * VERSIONS_PER_COUNTED_ENTRY;
-    // Where all members propose, an entry of format 1 may follow one that uses time.
+    // Where all members propose (Mencius), an entry of format 1 may follow one with time-based versions.
     return this.#timedFrom === 0 ? counted : Math.max(latest + 1, counted);
   }
 
   /**
-   * Slots have come from a group whose versions had reached `reached`: this log continues from there. Returns the version that it
-   * has reached now.
+   * Makes this log continue from `reached`, the version of a group from which slots were imported. Returns the version that this
+   * log has reached now.
    */
   raise(latest: number, reached: number): number {
     if (reached <= latest) return latest;
@@ -86,7 +89,7 @@ export class LogVersions {
     this.#firstVersions.push(firstVersion);
   }
 
-  /** The command with this version; undefined: it is no longer known. */
+  /** Returns the log position of the command with this version, or undefined if it is no longer known. */
   commandOf(version: number): LoggedCommand | undefined {
     if (this.#timedFrom === 0 || version < this.#timedFrom) {
       if (this.#countedBase !== 0) return undefined;

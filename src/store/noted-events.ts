@@ -1,6 +1,6 @@
 /**
  * Keyspace events that do not follow from the name of a command, because they depend on its arguments or differ between its keys.
- * Before such a change, the command puts a number for its events in the place of its id (`KeySpace.commandId`).
+ * Before such a change, the command replaces its id with a number that stands for its events (`KeySpace.commandId`).
  *
  * Invariant: the numbers are stored in logs and histories, so the list below only grows at its end, and no command has such an id.
  */
@@ -37,7 +37,7 @@ export function noteEvents(context: ExecutionContext, events: (typeof SEQUENCES)
   if (levelOf(context) >= 2) context.keyspace.commandId = FIRST_NUMBER + SEQUENCES.indexOf(events);
 }
 
-/** Returns undefined for the id of a command. */
+/** Returns the events that a number of `noteEvents` stands for, or undefined for an ordinary command id. */
 export function findNotedEvents(commandId: number): readonly string[] | undefined {
   return SEQUENCES[commandId - FIRST_NUMBER]?.split(' ').filter((name) => name !== '');
 }

@@ -1,9 +1,11 @@
 /**
- * The buckets that one group's log has opened, on one node: their descriptions, the keys in the group's slots, and the keepers of
- * buckets with bounds. The engines are shared with the node's other groups, each with slots of its own.
+ * The buckets that one group's log has opened, on one node: their descriptions, the keys in the group's slots, and the
+ * `RetentionKeeper` of each bucket with retention limits. The engines are shared with the node's other groups, each with slots of
+ * its own.
  *
  * Invariants:
- * - every described bucket is open, and every open one is described, except for those with the elements of collections. These open with
+ * - every described bucket is open, and every open one is described, except for those with the elements of collections. These
+ *   open with
  *   their first record, on each replica by itself;
  * - keys that a snapshot brings before the log has opened their bucket are kept separately, and commands cannot see them.
  */
@@ -30,7 +32,7 @@ import type { Scripts } from './scripts/scripts.js';
 import type { SlotSet } from './slot-ranges.js';
 import type { BucketDescription, LogEngineProvider, MovedRecord } from './types.js';
 
-/** The context for commands of a bucket: one object, prepared again for each. */
+/** The execution context for a bucket's commands. One object is reused and reset for each command. */
 export interface CommandContext extends ExecutionContext {
   nowMs: number;
   seed: number;
@@ -48,7 +50,7 @@ export interface OpenBucketsHost {
   readonly engines: Pick<LogEngineProvider, 'open' | 'has'>;
   readonly control: GroupControl;
   readonly scripts: Scripts;
-  /** Does a snapshot of this slot already reflect the present entry? */
+  /** Returns whether a snapshot of this slot already reflects the entry that is being applied. */
   readonly isReflected: (slot: number) => boolean;
   readonly removed: RemovalNotes;
   readonly copies: RecordCopies;
@@ -65,7 +67,7 @@ export class OpenBuckets {
   readonly #keepers = new Map<number, RetentionKeeper>();
   /** Buckets with keys from a snapshot that the log has not opened yet: commands cannot see them. */
   readonly #installed = new Map<number, BucketKeySpace>();
-  /** The time of use for keys; 0: no time has been set yet. */
+  /** The timestamp recorded for key accesses, or 0 if none has been set yet. */
   #useTimeMs = 0;
 
   constructor(host: OpenBucketsHost) {
@@ -96,18 +98,18 @@ export class OpenBuckets {
     return this.#open.get(bucketId);
   }
 
-  /** Commands on a bucket that is not open are refused, wherever its keys would be. */
+  /** Returns how a bucket's keys map to slots. For a bucket that is not open any mapping will do, because its commands are rejected. */
   placesOf(bucketId: number): KeyPlaces {
     if (isOfElements(bucketId)) return placesOf({ id: bucketId });
     return this.#open.get(bucketId)?.keyspace.places ?? SPREAD;
   }
 
-  /** With the hidden buckets of elements. */
+  /** Returns the ids of the open buckets, including the hidden buckets that hold collection elements. */
   ids(): IterableIterator<number> {
     return this.#open.keys();
   }
 
-  /** Has an engine of the bucket hardly any room for more records? */
+  /** Returns whether one of the bucket's engines has almost no capacity left for more records. */
   isFull(bucketId: number): boolean {
     return this.#isEngineFull(bucketId) || this.#isEngineFull(elementsIdOf(bucketId));
   }
@@ -148,7 +150,10 @@ export class OpenBuckets {
     this.#keepBounds(bucket, open.keyspace);
   }
 
-  /** Uses this policy for the next writes, although the bucket may have another one since. */
+  /**
+   * Applies this policy to the next writes, even if the bucket's policy has changed since. Used to replay earlier commands for
+   * slots that arrive late.
+   */
   describeFor(bucket: BucketDescription): void {
     const open = this.#open.get(bucket.id);
     if (open !== undefined) open.keyspace.bucket = bucket;
@@ -184,7 +189,7 @@ export class OpenBuckets {
     if (this.#open.has(bucket.id) || this.#installed.has(bucket.id)) return;
     const keyspace = this.#newKeySpace(bucket);
     this.#installed.set(bucket.id, keyspace);
-    // Remains of an earlier, interrupted snapshot.
+    // Discard leftovers of an earlier, interrupted snapshot.
     keyspace.discard(this.#host.heldSlots());
     this.#openStoredElements(keyspace)?.discard(this.#host.heldSlots());
   }
@@ -217,7 +222,7 @@ export class OpenBuckets {
     for (const { keyspace } of this.#open.values()) keyspace.clear();
   }
 
-  /** Removes keys that the engines still hold but the present state does not have. */
+  /** Removes keys that the engines still hold but that are not part of the current state. */
   discardKeys(): void {
     const held = this.#host.heldSlots();
     for (const { keyspace } of this.#open.values()) keyspace.discard(held);
@@ -229,13 +234,13 @@ export class OpenBuckets {
     for (const keyspace of this.#installed.values()) keyspace.clearSlot(slot);
   }
 
-  /** Removes all records from one token to before another. */
+  /** Removes all records with key hashes in [fromToken, toToken). */
   clearRange(fromToken: number, toToken: number): void {
     for (const { keyspace } of this.#open.values()) keyspace.clearRange(fromToken, toToken);
     for (const keyspace of this.#installed.values()) keyspace.clearRange(fromToken, toToken);
   }
 
-  /** Has the command with this version changed any record? */
+  /** Returns whether the command with this version changed any record. */
   haveChangedAt(version: number): boolean {
     for (const { keyspace } of this.#open.values()) if (keyspace.changedAt === version) return true;
     return false;
@@ -262,9 +267,9 @@ export class OpenBuckets {
     }
   }
 
-  /** Slots with records from another group belong to this one from now on. */
+  /** Makes these slots, whose records were imported from another group, part of this group. */
   join(slots: readonly number[]): void {
-    // Another group of this node may have had the first collection.
+    // Another group on this node may have created the bucket's first collection, so open any stored elements.
     for (const { keyspace } of [...this.#open.values()]) this.#openStoredElements(keyspace);
     for (const { keyspace } of this.#open.values()) {
       keyspace.noteExpiry();
@@ -272,7 +277,7 @@ export class OpenBuckets {
     }
   }
 
-  /** Replaces all records from one token to before another with these. */
+  /** Replaces all records with key hashes in [fromToken, toToken) with `records`. */
   replaceRange(fromToken: number, toToken: number, records: readonly MovedRecord[]): void {
     this.#openFor(records);
     for (const [bucketId, { keyspace }] of this.#open)
@@ -330,7 +335,7 @@ export class OpenBuckets {
     return { ...this.#host, engine: this.#host.engines.open(bucket), buckets: this };
   }
 
-  /** Creates, changes or removes the keeper of a bucket's bounds. */
+  /** Creates, updates or removes the `RetentionKeeper` that enforces a bucket's limits. */
   #keepBounds(bucket: BucketDescription, keyspace: BucketKeySpace): void {
     const policy = bucket.retention;
     if (!isBounded(policy)) {

@@ -1,7 +1,7 @@
 /**
- * The first keys of a range, found among keys that come in any order. It holds one page at a time, however many keys it is shown.
+ * Selects the first keys of a range from keys that arrive in any order. It holds only one page, however many keys are offered.
  *
- * Invariant: of the keys it was shown, the page has all that come before `next`, and no other.
+ * Invariant: of the offered keys, the page has all that come before `next`, and no others.
  */
 
 export interface PageEntry {
@@ -10,10 +10,10 @@ export interface PageEntry {
 }
 
 export interface PageBounds {
-  /** The page begins with the last key. */
+  /** Whether the page is in descending key order. */
   readonly isReverse: boolean;
   readonly maxEntries: number;
-  /** A single entry may be larger. */
+  /** The size limit of the page. A single entry may exceed it. */
   readonly maxBytes: number;
 }
 
@@ -28,7 +28,7 @@ export class RangePage<Entry extends PageEntry> {
     this.#bounds = bounds;
   }
 
-  /** The first key that has no place in the page; undefined: there was none. */
+  /** The first key that did not fit into the page, or undefined if all did. */
   get next(): Buffer | undefined {
     return this.#next;
   }
@@ -38,7 +38,7 @@ export class RangePage<Entry extends PageEntry> {
     return this.#bounds.isReverse ? order > 0 : order < 0;
   }
 
-  /** Would a key get a place now? */
+  /** Returns whether a key would currently be admitted to the page. */
   accepts(key: Buffer): boolean {
     return this.#next === undefined || this.#isBefore(key, this.#next);
   }
@@ -53,7 +53,7 @@ export class RangePage<Entry extends PageEntry> {
       this.endBefore(heap[0]!.key);
   }
 
-  /** Ends the page before a key: what follows there is not known as a whole. */
+  /** Ends the page before a key, because the keys from there on are not completely known. */
   endBefore(next: Buffer): void {
     if (!this.accepts(next)) return;
     this.#next = next;
@@ -83,7 +83,7 @@ export class RangePage<Entry extends PageEntry> {
     heap[at] = entry;
   }
 
-  /** Puts an entry in the place of the last one. */
+  /** Replaces the root of the heap, which is the page's last entry, and sifts the new entry down. */
   #sink(entry: Entry): void {
     const heap = this.#heap;
     let at = 0;

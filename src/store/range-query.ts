@@ -1,10 +1,11 @@
 /**
- * Questions and answers of `quoin.range`, as clients' servers, nodes and embedded buckets exchange them.
+ * The requests and responses of `quoin.range`, as exchanged by the API servers, nodes and embedded buckets.
  *
- *   question = cursor, from, to (empty: no end), `up` or `down`, limit, `keys` or `values`
- *   answer   = [cursor, next or null, [[key, version, value or null], ...]]
+ *   request  = cursor, from, to (empty: no end), `up` or `down`, limit, `keys` or `values`
+ *   response = [cursor, next or null, [[key, version, value or null], ...]]
  *
- * The cursor is the place of a walk over all keys (`cursor.ts`). A question about a whole bucket has 0, and so has its answer.
+ * The cursor is the position of a scan over all keys (`cursor.ts`). It is 0 in a request for a whole bucket, and in the response
+ * to it.
  */
 import type { KeyRange } from '../base/key-range.js';
 import { LIMITS } from '../base/limits.js';
@@ -15,27 +16,27 @@ import type { PageEntry } from './range-page.js';
 import { ErrorReply, isArrayReply, type Reply } from './reply.js';
 
 export interface RangeQuery {
-  /** Where the walk begins. */
+  /** The token at which the scan begins. */
   readonly token: number;
   readonly range: KeyRange;
   readonly isReverse: boolean;
-  /** Greatest number of entries. */
+  /** The maximum number of entries. */
   readonly limit: number;
   readonly withValues: boolean;
 }
 
 export interface RangeEntry extends PageEntry {
   readonly version: number;
-  /** Undefined: only keys were asked for. */
+  /** Undefined if only keys were requested. */
   readonly value: Buffer | undefined;
 }
 
 export interface RangeAnswer {
-  /** Where the walk goes on. */
+  /** The token at which the scan continues. */
   readonly token: number;
-  /** The first key of the range that was met and is not among the entries; undefined: there is none. */
+  /** The first key of the range that was seen but is not among the entries, or undefined if there is none. */
   readonly next: Buffer | undefined;
-  /** In the order that was asked for. */
+  /** The entries in the requested order. */
   readonly entries: readonly RangeEntry[];
 }
 
@@ -80,7 +81,7 @@ export function rangeReply({ token, next, entries }: RangeAnswer): Reply {
   ];
 }
 
-/** Undefined: the reply is an error, or does not answer such a question. */
+/** Parses a reply. Returns undefined if it is an error, or is not a range response. */
 export function rangeAnswerOf(reply: Reply): RangeAnswer | undefined {
   const [cursor, next, members] = isArrayReply(reply) ? reply : [];
   if (!Buffer.isBuffer(cursor) || members === undefined || !isArrayReply(members)) return undefined;
@@ -91,7 +92,7 @@ export function rangeAnswerOf(reply: Reply): RangeAnswer | undefined {
     const value = Buffer.isBuffer(stored) ? stored : undefined;
     entries.push({ key, version, value, sizeBytes: key.length + (value?.length ?? 0) });
   }
-  // 0 is the end in an answer, and the beginning in a question.
+  // A cursor of 0 means the end in a response, and the beginning in a request.
   const token = parseCursor(cursor) || TOKEN_END;
   return { token, next: Buffer.isBuffer(next) ? next : undefined, entries };
 }

@@ -1,9 +1,10 @@
 /**
- * Keeps the replies that are too large for a session, for as long as their clients may repeat the command. Every replica computes the
- * reply to a write, so the successor of a leader that dies just after a pop can still deliver the element.
+ * Keeps the replies that are too large for a session, for as long as their clients may retry the command. Every replica computes
+ * the reply to a write, so the successor of a leader that dies just after a pop can still deliver the element.
  *
- * The replies are not replicated state: they are in no checkpoint or snapshot, and nothing but the answer to a repeat depends on them.
- * All groups of a node share them, because a repeat follows its slot to another group.
+ * The replies are not replicated state: they are in no checkpoint or snapshot, and only the response to a retry depends on
+ * them.
+ * All groups of a node share them, because a retry follows its slot to another group.
  */
 import { LIMITS } from '../base/limits.js';
 import type { Reply } from './reply.js';
@@ -11,12 +12,12 @@ import type { Reply } from './reply.js';
 interface RecentReply {
   readonly reply: Reply;
   readonly sizeBytes: number;
-  /** The next call of `expire` sets this time. */
+  /** Undefined until the next call of `expire` sets it. */
   expiresAtMs: number | undefined;
 }
 
 export class RecentReplies {
-  /** By session and sequence, the oldest first. */
+  /** The replies by session and sequence, oldest first. */
   readonly #replies = new Map<string, RecentReply>();
   #sizeBytes = 0;
 

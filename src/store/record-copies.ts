@@ -3,14 +3,14 @@
  *
  * Slots are read one after the other, bucket by bucket, and each in the order of tokens: a large one in many steps. A record that a
  * command replaces or removes where the copy has not read yet is added to the copy before it changes. So every record of the copy
- * is included exactly once: when it is replaced, or when its place is read; newer records are recognized by their version. No state
- * is kept for single keys.
+ * is included exactly once: when it is replaced, or when the scan reaches it; newer records are recognized by their version. No
+ * state is kept for single keys.
  *
  * The groups of a node share its engines, and their copies are informed of every change by any group: a slot that moves to
  * another group while it waits to be read is not lost.
  *
- * A copy may be *followed*: then it continues with every change since its entry, divided into moments by later entries. Base
- * records and changes share one stream, so that an older record of a key never comes after a newer one.
+ * A copy may be *followed*: then it continues with every change since its entry, divided by later entries into numbered intervals
+ * (*moments*). Base records and changes share one stream, so that an older record of a key never comes after a newer one.
  *
  * Invariants:
  * - a copy has no record newer than its entry, and each older one exactly once;
@@ -32,11 +32,11 @@ const BLOCK_BYTES = 256 * 1024;
 export interface RecordBlock {
   readonly records: number;
   readonly bytes: Buffer;
-  /** The moment of the changes among them; 0: there are none. */
+  /** The moment to which the changes in this block belong, or 0 if the copy is not followed. */
   readonly moment: number;
 }
 
-/** Marks before each record of a copy that is followed. */
+/** The tags written before each record of a followed copy. */
 export const FOLLOWED = { base: 0, written: 1, removed: 2 } as const;
 
 export function writeRecord(writer: ByteWriter, bucketId: number, key: Buffer, record: EngineRecord): void {
@@ -51,7 +51,7 @@ const NOTHING: EngineRecord = { value: Buffer.alloc(0), version: 0, expiresAtMs:
 
 /** Informed of every change of a node's records, by any group. */
 export interface RecordWatcher {
-  /** Absent: it is informed of all slots. */
+  /** The slot to watch. If absent, all slots are watched. */
   readonly slot?: number;
   /** A record is about to be written, replaced or removed. */
   changing(bucketId: number, token: number, key: Buffer, engine: Engine): void;
@@ -65,19 +65,22 @@ export interface RecordWatcher {
 
 export interface GroupCopyOptions {
   readonly slots: readonly number[];
-  /** By bucket. */
+  /** The engines by bucket id. */
   readonly engines: ReadonlyMap<number, Engine>;
-  /** Later records are newer than the copy. */
+  /** Records with a higher version are newer than the copy. */
   readonly throughVersion: number;
   /** Records that have expired by this time are left out. */
   readonly logTimeMs: number;
   /** The group's time minus cluster time, for converting the expiry of keys. */
   readonly aheadMs: number;
-  /** Continue with the changes. */
+  /** Whether the copy continues with all later changes. */
   readonly follows: boolean;
 }
 
-/** An expired collection still has elements, whose head is needed for removing them, and which count for it. */
+/**
+ * Returns whether an expired record may be omitted. An expired collection may not: its metadata record counts its remaining
+ * elements, and is needed to remove them.
+ */
 function canBeLeftOut(bucketId: number, { value }: EngineRecord): boolean {
   return !isOfElements(bucketId) && typeOfStored(value) === 'string';
 }
@@ -85,22 +88,22 @@ function canBeLeftOut(bucketId: number, { value }: EngineRecord): boolean {
 export class GroupCopy implements RecordWatcher {
   readonly #options: GroupCopyOptions;
   readonly #engines: Map<number, Engine>;
-  /** 1: the slot must still be read, at least in part. */
+  /** For each slot, 1 if it must still be read, at least in part. */
   readonly #waiting = new Uint8Array(SLOT_COUNT);
   readonly #isOwned = new Uint8Array(SLOT_COUNT);
   #slotsLeft = 0;
   #nextSlot = 0;
-  /** The buckets that remain to be read in `#nextSlot`, in this order; undefined: all. */
+  /** The buckets that remain to be read in `#nextSlot`, in order. Undefined if that slot has not been started. */
   #bucketsLeft: number[] | undefined;
-  /** The first of them has been read up to here. */
+  /** The token up to which the first of `#bucketsLeft` has been read. */
   #nextToken = 0;
   readonly #blocks: RecordBlock[] = [];
   #blockedBytes = 0;
   readonly #writer = new ByteWriter(BLOCK_BYTES);
   #count = 0;
-  /** The moment of the present changes. */
+  /** The moment to which current changes belong. */
   #moment = 0;
-  /** Bound for waiting data: what was read in one step, and the records replaced since. */
+  /** The limit on buffered data, which consists of what one step has read and the records replaced since. */
   #boundBytes: number = LIMITS.maxCopyBacklogBytes;
   #failure: string | undefined;
 
@@ -128,7 +131,7 @@ export class GroupCopy implements RecordWatcher {
     return this.#failure;
   }
 
-  /** The next records; undefined: there are no more. */
+  /** Returns the next block of records, or undefined if there are no more. */
   take(): RecordBlock | undefined {
     while (this.#blocks.length === 0 && this.#slotsLeft > 0) this.#readOn();
     if (this.#blocks.length === 0) this.#endBlock();
@@ -158,7 +161,7 @@ export class GroupCopy implements RecordWatcher {
     this.#slotsLeft--;
   }
 
-  /** Reads on in a bucket until a block is full. Returns whether this was the rest of the slot. */
+  /** Continues reading a bucket until a block is full. Returns whether it has reached the end of the slot. */
   #readRecords(bucketId: number, slot: number, engine: Engine): boolean {
     if (engine.keyCountInSlot(slot) === 0) return true;
     const blocksBefore = this.#blocks.length;
@@ -186,7 +189,8 @@ export class GroupCopy implements RecordWatcher {
       (expiresAtMs !== 0 && expiresAtMs <= logTimeMs && canBeLeftOut(bucketId, record))
     )
       return;
-    // A truncated key gets back the least length that it had, so that a restore does not take it for a valid key.
+    // A truncated key is padded to the minimum length that it originally had, so that a restore does not mistake it for a valid
+    // key.
     const copiedKey = isTruncatedKey(token, key) ? Buffer.concat([key], key.length + KEY_LENGTH_END) : key;
     this.#write(FOLLOWED.base, bucketId, copiedKey, record, aheadMs);
   }
@@ -239,7 +243,7 @@ export class GroupCopy implements RecordWatcher {
     this.#count = 0;
   }
 
-  /** Has the copy not read yet here? */
+  /** Returns whether the copy has yet to read this position. */
   #mayTake(bucketId: number, token: number): boolean {
     const slot = slotOfToken(token);
     if (this.#waiting[slot] === 0 || !this.#engines.has(bucketId) || this.#failure !== undefined)
@@ -274,7 +278,10 @@ export class GroupCopy implements RecordWatcher {
     });
   }
 
-  /** A damaged record can still be replaced: it must not make a write fail. */
+  /**
+   * Runs `read` and fails the copy if it throws or the backlog is too large. A damaged record can still be replaced, so it must
+   * not make a write fail.
+   */
   #keep(read: () => void): void {
     try {
       read();
@@ -304,7 +311,7 @@ export class RecordCopies {
   readonly #copies = new Set<RecordWatcher>();
   /** Copies of single slots, by slot. */
   readonly #ofSlots = new Map<number, Set<RecordWatcher>>();
-  /** Checked before each write: most of the time there is no copy. */
+  /** Whether any copy is in progress. It is checked before each write, since most of the time there is none. */
   isTaking = false;
 
   begin(copy: RecordWatcher): void {

@@ -15,7 +15,7 @@ export class ReflectedSlots {
     return this.#indexes.size === 0;
   }
 
-  /** Does the slot already reflect the entry with this index? */
+  /** Returns whether the slot already reflects the entry with this index. */
   reflects(slot: number, index: number): boolean {
     return this.#indexes.size > 0 && index <= (this.#indexes.get(slot) ?? 0);
   }
@@ -30,13 +30,13 @@ export class ReflectedSlots {
     return Math.max(appliedIndex, this.#upTo);
   }
 
-  /** True: no slot reflects this entry, and the table can be cleared. */
+  /** Returns whether no slot reflects this entry, so that the table can be cleared. */
   areAllBefore(index: number): boolean {
     return index > this.#upTo;
   }
 
   set(slot: number, index: number): void {
-    // The head may already have a higher index, if the sender's slots were ahead of its log too.
+    // The snapshot metadata may already have set a higher index, if the sender's slots were ahead of its log too.
     this.#indexes.set(slot, Math.max(index, this.#indexes.get(slot) ?? 0));
     this.#upTo = Math.max(this.#upTo, index);
   }

@@ -1,11 +1,11 @@
 /**
- * For each slot the newest version of the records removed from it. With it a transaction finds out whether a key that was absent
- * under WATCH has been written and removed again.
+ * Tracks, for each slot, the newest version of the records removed from it. With it a transaction finds out whether a key that
+ * was absent under WATCH has been written and removed again.
  *
  * A key that was absent at some version and is absent now existed in between if and only if a record of it, written since, has
  * been removed. The table knows slots, not keys: another key of the slot that was written and removed in the same time counts as
- * well, so a transaction may fail without need, but never passes when it must not. Where the keys of a bucket live together, one
- * slot has too many of them: there the table knows thousands of parts, by the keys' hashes.
+ * well, so a transaction may fail needlessly, but never passes when it must not. For a `together` bucket, whose keys all share
+ * one slot, that would be too coarse, so the table divides the slot into thousands of parts by key hash.
  *
  * Invariants:
  * - the table is a function of the log: which records are removed, and when, follows only from the log;
@@ -15,7 +15,7 @@ import type { ByteReader, ByteWriter } from '../base/bytes.js';
 import { invariant } from '../base/errors.js';
 import { SLOT_COUNT, TOKENS_PER_SLOT } from '../base/slots.js';
 
-/** Parts of a slot in which keys live together: 32 KiB each. */
+/** The number of parts in the slot of a `together` bucket. They take 32 KiB per slot. */
 const PARTS = 4096;
 /** Written before the versions of a slot with parts; no version is as high. */
 const WITH_PARTS = Number.MAX_SAFE_INTEGER;
@@ -25,9 +25,9 @@ function partOf(token: number): number {
   return ((token % TOKENS_PER_SLOT) / 4) % PARTS;
 }
 
-/** A note about a slot, or about a part of one. */
+/** The newest removed version of a slot, or of a part of one. */
 export interface Removal {
-  /** The slot, or from `SLOT_COUNT` on a part of a slot. */
+  /** A slot number or, from `SLOT_COUNT` on, a part of a slot (`toPosition`). */
   readonly position: number;
   readonly version: number;
 }
@@ -93,11 +93,11 @@ export class TrialRemovals implements RemovalNotes {
 
 export class RemovedVersions {
   readonly #newest = new Float64Array(SLOT_COUNT);
-  /** By slot, for the bucket whose keys live together there, if any were removed one by one. */
+  /** The versions of the parts, by slot. Only slots of `together` buckets from which single keys were removed have them. */
   readonly #parts = new Map<number, Float64Array>();
   readonly #presentVersion: () => number;
 
-  /** `presentVersion`: of the running command. */
+  /** `presentVersion` returns the version of the running command. */
   constructor(presentVersion: () => number) {
     this.#presentVersion = presentVersion;
   }
@@ -107,17 +107,17 @@ export class RemovedVersions {
     if (version > this.#newest[slot]!) this.#newest[slot] = version;
   }
 
-  /** Notes that records of any version up to the present one have been removed. */
+  /** Notes that records of any version up to the current one have been removed. */
   noteNow(slot: number): void {
     this.note(slot, this.#presentVersion());
   }
 
-  /** 0: no record has been removed. */
+  /** Returns the newest version removed from the slot, or 0 if no record has been removed. */
   newestOf(slot: number): number {
     return this.#newest[slot]!;
   }
 
-  /** `note` for a key that lives together with the others of its bucket. */
+  /** Like `note`, for a key of a `together` bucket. */
   noteKey(slot: number, token: number, version: number): void {
     this.#notePart(slot, partOf(token), version);
   }
@@ -142,7 +142,7 @@ export class RemovedVersions {
     else this.#notePart(Math.floor(part / PARTS), part % PARTS, version);
   }
 
-  /** The keys that lived together in this slot are gone. */
+  /** Drops the parts of a slot whose `together` bucket's keys are gone. */
   forgetKeys(slot: number): void {
     this.#parts.delete(slot);
   }

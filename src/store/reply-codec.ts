@@ -63,10 +63,10 @@ const TAG = {
   bigNumber: 20,
 } as const;
 
-/** Deeper replies are refused, so that no input can exhaust the stack. A script's reply has up to 101 levels, and more inside EXEC. */
+/** Deeper replies are rejected, so that no input can exhaust the stack. A script's reply has up to 101 levels, and more inside EXEC. */
 const MAX_DEPTH = 128;
 
-/** Appends a reply. `parts`: receives long strings. */
+/** Appends a reply. If `parts` is given, long strings are added to it instead of being copied. */
 export function writeReply(writer: ByteWriter, reply: Reply, parts?: ReplyParts): void {
   if (reply === OK) writer.u8(TAG.ok);
   else if (reply === null) writer.u8(TAG.null);
@@ -160,8 +160,8 @@ function writeLongString(writer: ByteWriter, bytes: Buffer, parts: ReplyParts): 
 }
 
 /**
- * The content of the writer and then a reply, in parts that are not copied and must not change any more. Undefined: together they
- * exceed `maxBytes`. `mayRepeat`: the receiver knows the tag `again`.
+ * Returns the content of the writer followed by a reply, in parts that are not copied and must not be modified afterwards.
+ * Returns undefined if together they exceed `maxBytes`. `mayRepeat` means that the receiver knows the tag `again`.
  */
 export function encodeInParts(
   writer: ByteWriter,
@@ -174,7 +174,7 @@ export function encodeInParts(
   return parts.end(writer);
 }
 
-/** Reads a reply; bulk strings are views of the input. `long`: the long strings read so far. */
+/** Reads a reply. Bulk strings are views of the input. `long` collects the long strings read so far. */
 export function readReply(reader: ByteReader, depth = 0, long: Buffer[] = []): Reply {
   if (depth > MAX_DEPTH) throw new DecodeError('a reply is nested too deeply');
   const tag = reader.u8();

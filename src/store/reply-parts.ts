@@ -1,6 +1,6 @@
 /**
  * Long replies to other nodes, as a list of parts: long strings are not copied, and a string that the reply has several times
- * (MGET of one key) is sent once and referred to afterwards. So an answer takes no more room between nodes than in the store, and
+ * (MGET of one key) is sent once and referred to afterwards. So a reply takes no more space between nodes than in the store, and
  * one that is too large is detected before it is sent.
  */
 import type { ByteWriter } from '../base/bytes.js';
@@ -10,7 +10,7 @@ import { ErrorReply, isArrayReply, MapReply, PairsReply, type Reply, SetReply } 
 /** Strings of at least this length are numbered, so that they can be referred to. Part of the format: see `reply-codec.ts`. */
 export const LONG_STRING_BYTES = 4096;
 
-/** Sent in place of an answer that exceeds `LIMITS.maxForwardedAnswerBytes`. */
+/** Sent instead of a reply that exceeds `LIMITS.maxForwardedAnswerBytes`. */
 export const ANSWER_TOO_LARGE = ErrorReply.of(
   'ANSWER_TOO_LARGE',
   `the answer has more than ${LIMITS.maxForwardedAnswerBytes / 2 ** 20} MiB and would have to come from another node`,
@@ -31,18 +31,18 @@ export class ReplyParts {
   /** The latest string in each buffer: a long value has a buffer of its own. */
   readonly #known = new Map<ArrayBufferLike, KnownString>();
 
-  /** `mayRepeat`: the receiver understands references. */
+  /** `mayRepeat` means that the receiver understands references to earlier strings. */
   constructor(maxBytes: number, mayRepeat: boolean) {
     this.#maxBytes = maxBytes;
     this.#mayRepeat = mayRepeat;
   }
 
-  /** Is the limit exceeded, including the content of the writer? */
+  /** Returns whether the parts and the content of the writer together exceed the limit. */
   isFull(writer: ByteWriter): boolean {
     return this.#partsBytes + writer.lengthBytes > this.#maxBytes;
   }
 
-  /** The number of a long string that has already been appended; -1 for a new one. */
+  /** Returns the number of a long string that has already been appended, or -1 if it must be sent in full. */
   find(bytes: Buffer): number {
     const known = this.#known.get(bytes.buffer);
     const isSame = known?.offset === bytes.byteOffset && known.lengthBytes === bytes.length;
@@ -60,7 +60,7 @@ export class ReplyParts {
     this.#take(bytes);
   }
 
-  /** All parts; the writer holds the last one. Undefined: the limit is exceeded. */
+  /** Returns all parts, with the content of the writer as the last one, or undefined if the limit is exceeded. */
   end(writer: ByteWriter): readonly Buffer[] | undefined {
     if (this.isFull(writer)) return undefined;
     this.#take(writer.take());
@@ -73,7 +73,7 @@ export class ReplyParts {
   }
 }
 
-/** Do the strings of a reply have more bytes than this together? */
+/** Returns whether the strings of a reply total more than `sizeBytes`. */
 export function isLongerThan(reply: Reply, sizeBytes: number): boolean {
   return Buffer.isBuffer(reply) ? reply.length > sizeBytes : stringBytes(reply, sizeBytes) > sizeBytes;
 }

@@ -1,5 +1,5 @@
 /**
- * The answer of a command, independent of the wire format. The shapes follow RESP3; the RESP2 writer converts them as Redis does.
+ * The reply of a command, independent of the wire format. The shapes follow RESP3; the RESP2 writer converts them as Redis does.
  * Buffers are bulk strings.
  */
 import { ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
@@ -12,7 +12,7 @@ export class SimpleString {
   }
 }
 
-/** An error for the client; `text` starts with Redis's error word (`ERR`, `WRONGTYPE`, ...). */
+/** An error for the client; `text` starts with Redis's error prefix (`ERR`, `WRONGTYPE`, ...). */
 export class ErrorReply {
   readonly code: ErrorCode;
   readonly text: string;
@@ -20,7 +20,7 @@ export class ErrorReply {
     this.code = code;
     this.text = text;
   }
-  /** Prefixes the message with the error word of its code in the registry. */
+  /** Prefixes the message with the RESP error prefix that the registry has for its code. */
   static of(code: ErrorCode, message: string): ErrorReply {
     return new ErrorReply(code, `${ERRORS[code].resp} ${message}`);
   }
@@ -99,13 +99,16 @@ export class PushReply {
   }
 }
 
-/** The absent array (`*-1` in RESP2): an aborted EXEC. */
+/** The null array (`*-1` in RESP2), as returned by an aborted EXEC. */
 export class NullArray {
-  // A separate class, to distinguish it from the absent bulk string.
+  // A separate class, to distinguish it from the null bulk string.
   readonly kind = 'null-array';
 }
 
-/** `null` is the absent bulk string; numbers are integers (safe ones); booleans are 1 and 0 in RESP2; bigint is for 64-bit integers beyond 2^53. */
+/**
+ * `null` is the null bulk string; numbers are integers (safe ones); booleans are 1 and 0 in RESP2; bigint is for 64-bit integers
+ * beyond 2^53.
+ */
 export type Reply =
   | null
   | number

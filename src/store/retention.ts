@@ -7,15 +7,16 @@
  * parts of slabs. The ledger, which holds records that are not written back yet, does not count and has a bound of its own.
  *
  * How the bound is enforced. Removing a record leaves a hole in its slab, which only records of that size can use. So 'used'
- * memory is the allocated memory less the holes that could be freed by moving records together (as `tidy` does), and removal
+ * memory is the allocated memory less the holes that could be freed by compaction (as `tidy` does), and removal
  * depends on 'used': it stops once enough is removed, not when the last slab is freed. It becomes known which holes cannot be
  * freed when there is nothing left to move.
  *
  * Invariants:
- * - nothing is removed while used memory is below the line, a little under the bound;
- * - marks of deleted keys are not removed from eventual buckets: they still hide older records on other replicas.
+ * - nothing is removed while used memory is below the eviction threshold (`LINE`), a little under the bound;
+ * - tombstones are not removed from eventual buckets: they still hide older records on other replicas.
  *
- * Departure: Redis does not reserve memory for its replicas' lag; here the caller has to ask for room for writes in flight.
+ * Difference from Redis, which does not reserve memory for its replicas' lag: here the caller has to reserve space for writes in
+ * flight.
  */
 import { invariant } from '../base/errors.js';
 import { type KeyPlaces, SPREAD } from '../base/key-places.js';
@@ -30,9 +31,9 @@ import {
 import type { RetentionPolicy } from './types.js';
 
 const NOTHING = Buffer.alloc(0);
-/** Removal keeps used memory below this share of the bound. */
+/** The eviction threshold: removal keeps used memory below this fraction of the bound. */
 const LINE = 0.97;
-/** Records are moved together when the allocated memory is above this share. */
+/** Records are compacted when the allocated memory is above this fraction of the bound. */
 const TIDY_LINE = 0.98;
 /** Number of keys removed between two checks of the memory, in eventual buckets. */
 const KEYS_PER_LOOK = 32;
@@ -41,17 +42,17 @@ const LARGE_SHARE = 1 / 64;
 /** Size of the smallest record: it limits how many keys must be removed for a large one. */
 export const LEAST_RECORD_BYTES = 48;
 
-/** Does the policy set any bound? */
+/** Returns whether the policy sets any bound. */
 export function isBounded(policy: RetentionPolicy | undefined): policy is RetentionPolicy {
   return policy !== undefined && (policy.maxIdleMs > 0 || policy.maxMemoryBytes > 0);
 }
 
-/** Does a bucket with this policy remove records that no client has deleted? */
+/** Returns whether a bucket with this policy removes records that no client has deleted. */
 export function removesByItself({ maxIdleMs, maxMemoryBytes, eviction }: RetentionPolicy): boolean {
   return maxIdleMs > 0 || (maxMemoryBytes > 0 && eviction !== 'noeviction');
 }
 
-/** Is a record with `dataBytes` of key and value larger than the whole bucket may be? */
+/** Returns whether a record with `dataBytes` of key and value is larger than the bucket's whole memory bound. */
 export function exceedsBound(policy: RetentionPolicy | undefined, dataBytes: number): boolean {
   return policy !== undefined && policy.maxMemoryBytes > 0 && dataBytes > policy.maxMemoryBytes;
 }
@@ -65,14 +66,17 @@ function isTracked(engine: Engine): engine is TrackedEngine {
 
 export interface RetentionKeeperOptions {
   readonly engine: Engine;
-  /** Default: the keys are spread. */
+  /** How keys map to slots. By default they are spread over all slots. */
   readonly places?: KeyPlaces;
   readonly policy: RetentionPolicy;
-  /** Limits the keeper to these slots, in an order of their own with this number (above 0); absent: all slots of the engine. */
+  /**
+   * Limits the keeper to these slots, which get a separate eviction order with the number `order` (above 0). If absent, it covers
+   * all slots of the engine.
+   */
   readonly part?: { readonly order: number; readonly slots: Iterable<number> };
   /**
    * How `evict` and `removeIdle` remove a key, for an owner that keeps track of its keys; returns false when the key must stay.
-   * Absent: directly from the engine, except for marks of deleted keys.
+   * By default keys are removed directly from the engine, except for tombstones.
    */
   readonly remove?: RemoveKey;
 }
@@ -86,9 +90,9 @@ export interface GarbageSlice {
 
 /** The elements of a bucket's collections, which count against its bound. */
 export interface ElementMemory {
-  /** Without those of removed collections. */
+  /** Returns the memory of the elements, excluding those of removed collections. */
   usedBytes(): number;
-  /** Memory of the elements that go with a key. */
+  /** Returns the memory of the elements that belong to the key with this stored value. */
   bytesUnder(stored: Buffer): number;
   /** The elements of removed collections that are not deleted yet. */
   readonly garbage: {
@@ -103,19 +107,19 @@ export type RemoveKey = (key: Buffer, version: number, expiresAtMs: number) => b
 export type RemovedVisitor = (key: Buffer, version: number) => void;
 
 export class RetentionKeeper {
-  /** May change at any time. */
+  /** The owner may replace the policy at any time. */
   policy: RetentionPolicy;
   readonly access: AccessTracker;
   readonly places: KeyPlaces;
   readonly #engine: TrackedEngine;
   readonly #order: number;
   readonly #remove: RemoveKey;
-  /** Undefined: there are no collections. */
+  /** Undefined if the bucket has no collections. */
   elements: ElementMemory | undefined;
-  /** Unused bytes that cannot be freed by moving records together, as last observed. */
+  /** Unused bytes that compaction cannot free, as last observed. */
   #fixedFreeBytes = 0;
 
-  /** Undefined for an engine that does not record when keys were used. Otherwise the engine begins to record it now. */
+  /** Creates a keeper, and makes the engine record when keys are used. Returns undefined for an engine that cannot do that. */
   static of(options: RetentionKeeperOptions): RetentionKeeper | undefined {
     const { engine, places = SPREAD, policy, part, remove } = options;
     if (!isTracked(engine)) return undefined;
@@ -158,7 +162,7 @@ export class RetentionKeeper {
     return count === 0 ? 0 : this.keyCount / count;
   }
 
-  /** Does it remove keys when memory is short? */
+  /** Whether the keeper evicts keys when memory is short. */
   get evicts(): boolean {
     return this.policy.maxMemoryBytes > 0 && this.policy.eviction !== 'noeviction';
   }
@@ -166,24 +170,24 @@ export class RetentionKeeper {
   /** Allocated bytes, except for those that `tidy` would free. */
   usedBytes(): number {
     const free = this.access.freeBytes();
-    // The observed value belongs to these holes: when they are filled it shrinks.
+    // The observed value cannot exceed the current holes, so it shrinks when they are filled.
     if (free < this.#fixedFreeBytes) this.#fixedFreeBytes = free;
     return this.access.memoryBytes() - (free - this.#fixedFreeBytes) + (this.elements?.usedBytes() ?? 0);
   }
 
-  /** Memory that is free when a key is removed; `dataBytes`: of its record. */
+  /** Returns the memory that removing a key frees. `dataBytes` is the size of its record. */
   bytesOf(key: Buffer, dataBytes: number): number {
     const ownBytes = this.access.recordBytes(dataBytes);
     if (this.elements === undefined) return ownBytes;
     return ownBytes + this.elements.bytesUnder(this.recordOf(key)?.value ?? NOTHING);
   }
 
-  /** How far used memory is above the line at which removal begins; negative: there is room. */
+  /** Returns how far used memory is above the eviction threshold. The result is negative while it is below. */
   excessBytes(): number {
     return this.usedBytes() - this.policy.maxMemoryBytes * LINE;
   }
 
-  /** True when keys must be removed, or writes refused. */
+  /** Returns whether keys must be removed, or writes rejected. */
   overBound(): boolean {
     return this.policy.maxMemoryBytes > 0 && this.excessBytes() > 0;
   }
@@ -203,32 +207,32 @@ export class RetentionKeeper {
     if (this.access.compact(maxRecords) === 0) this.#fixedFreeBytes = free;
   }
 
-  /** Is a key that has not been used for `idleMs` considered removed? */
+  /** Returns whether a key that has been unused for `idleMs` counts as removed. */
   isIdleFor(idleMs: number): boolean {
     const { maxIdleMs } = this.policy;
     return maxIdleMs > 0 && idleMs >= maxIdleMs;
   }
 
-  /** Has this key been unused for too long? */
+  /** Returns whether this key has been unused for too long. */
   isIdle(token: number, key: Buffer): boolean {
     if (this.policy.maxIdleMs === 0) return false;
     const idleMs = this.access.idleMsOf(token, key);
     return idleMs !== undefined && this.isIdleFor(idleMs);
   }
 
-  /** The present version of a key, 0 when it is absent. */
+  /** Returns the current version of a key, or 0 when it is absent. */
   versionOf(token: number, key: Buffer): number {
     return this.#engine.versionOf(token, key);
   }
 
-  /** The record under a key, dead or alive; the access does not count as a use. */
+  /** Returns the record of a key, even if it is expired or deleted. The access does not count as a use. */
   recordOf(key: Buffer): EngineRecord | undefined {
     return wholeRecord(this.#engine, this.places.tokenOf(key), key);
   }
 
   /**
-   * Can eviction free this number of bytes? For a small write the search is not worthwhile. `isFixed`: this key, as a latin-1
-   * string, does not count.
+   * Returns whether eviction can free this number of bytes. For a small write the search is not worthwhile, and the result is
+   * true. `isFixed` gets a key as a latin-1 string, and returns whether it must not be evicted.
    */
   canFree(bytes: number, isFixed?: (name: string) => boolean): boolean {
     if (bytes <= this.policy.maxMemoryBytes * LARGE_SHARE) return true;
@@ -256,10 +260,7 @@ export class RetentionKeeper {
 
   // Eventual buckets
 
-  /**
-   * Removes the coldest keys until there is room for `neededBytes` more, or `maxKeys` were examined; returns false when there is
-   * not enough room then.
-   */
+  /** Removes the coldest keys until `neededBytes` more fit, or `maxKeys` were examined. Returns false if they still do not fit. */
   evict(neededBytes: number, maxKeys: number, removed: RemovedVisitor): boolean {
     if (this.policy.maxMemoryBytes === 0) return true;
     let left = this.evicts ? maxKeys : 0;

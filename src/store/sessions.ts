@@ -1,6 +1,6 @@
 /**
  * Client sessions: they make sure that a retried command happens only once (Ongaro's thesis, 6.3). For each session the table
- * remembers the replies of commands that the client may still repeat; a repeat is answered from it and not executed.
+ * remembers the replies of commands that the client may still retry; a retry is answered from it and not executed.
  *
  * A session is a window over its sequences: below `floor` everything was answered and acknowledged; from there on a ring holds
  * the replies of executed commands. A command costs two array stores, in order or out of order. So a retry that arrives early or
@@ -11,7 +11,7 @@
  * - a sequence in the ring or below the floor is never executed again;
  * - every remembered reply knows its slot, so that it can move with it.
  *
- * Departure from the thesis: sessions are not registered but begin with their first command. So a session that was idle for
+ * Deviation from the thesis: sessions are not registered but begin with their first command. So a session that was idle for
  * `LIMITS.sessionIdleMs`, or evicted because of `LIMITS.maxSessionsPerGroup` others, starts as a new one.
  */
 import { type ByteReader, type ByteWriter, DecodeError } from '../base/bytes.js';
@@ -44,7 +44,7 @@ const ENTRY_BYTES = 16;
 const GRANTED_WINDOW = LIMITS.maxSessionWindow;
 /** Number of searches for idle sessions within the idle time. */
 const SWEEPS_PER_IDLE_TIME = 8;
-/** When there are too many sessions this share of them is removed at once, so that searches are rare. */
+/** When there are too many sessions this share of them is removed at once, so that eviction runs rarely. */
 const EVICTED_PART = 1 / 8;
 
 /** Approximate size of a reply; equal on every replica. */
@@ -106,7 +106,7 @@ export class Session {
     return this.#account.recent.find(this.key, sequence);
   }
 
-  /** False when the client has more commands in flight than can be remembered. */
+  /** Returns false when the client has more commands in flight than can be remembered. */
   admits(sequence: number): boolean {
     const distance = sequence - this.#floor;
     if (distance < GRANTED_WINDOW) return true;
@@ -157,7 +157,7 @@ export class Session {
     this.#slots = slots;
   }
 
-  /** The client has received all answers below. */
+  /** Drops the outcomes of all sequences lower than `below`, whose replies the client has received. */
   acknowledge(below: number): void {
     if (below <= this.#floor) return;
     const stop = Math.min(below, this.#end);
@@ -191,7 +191,10 @@ export class Session {
       if (slots.has(this.#slots[sequence & (this.#slots.length - 1)]!)) this.#forget(sequence);
   }
 
-  /** Releases the session's memory before it is removed. A state that replaces this one may have given other replies. */
+  /**
+   * Releases the session's memory before it is removed. Its recent replies go too, because a state that replaces this one may
+   * have produced different ones.
+   */
   release(): void {
     this.acknowledge(this.#end);
   }
@@ -206,7 +209,7 @@ export class Session {
   }
 }
 
-/** The future answer to a sequence of a session, once its entry is applied, and the slot that it concerns. */
+/** The outcome that a sequence of a session will have once its entry is applied, and the slot that it concerns. */
 interface Foretold {
   readonly slot: number;
   readonly outcome: Remembered;
@@ -221,8 +224,8 @@ interface SlotPart {
 export class SessionTable {
   readonly #sessions = new Map<string, Session>();
   /**
-   * Outcomes that came with a snapshot's slots, for entries that are still to come in the log, by session and sequence. They are
-   * not part of the sessions until then, which must go through the same states as on every other replica.
+   * Outcomes that came with a snapshot's slots, for entries that this replica has not applied yet, by session and sequence. They
+   * are kept apart until then, because the sessions must go through the same states as on every other replica.
    */
   readonly #foretold = new Map<string, Map<number, Foretold>>();
   readonly #account: Account;
@@ -247,7 +250,7 @@ export class SessionTable {
     return this.#sessions.get(key)?.recall(sequence) !== undefined;
   }
 
-  /** The session with this key (8 bytes as latin-1); a new one begins with this floor. */
+  /** Returns the session with this key (8 bytes as latin-1), and marks it as used. A new session starts at `floor`. */
   use(key: string, floor: number, nowMs: number): Session {
     let session = this.#sessions.get(key);
     if (session === undefined) {
@@ -273,7 +276,7 @@ export class SessionTable {
     this.#sessions.delete(session.key);
   }
 
-  /** Removes idle sessions when log time has entered a new search period. */
+  /** Removes idle sessions when log time has entered a new sweep period. */
   advance(previousMs: number, nowMs: number): void {
     const period = LIMITS.sessionIdleMs / SWEEPS_PER_IDLE_TIME;
     if (Math.floor(previousMs / period) === Math.floor(nowMs / period)) return;
@@ -305,7 +308,7 @@ export class SessionTable {
   /**
    * Returns a function that appends all remembered outcomes of commands on one slot, to be sent with its keys. It is valid until
    * the table changes. One walk serves all slots: a walk for each would block the event loop for longer than followers wait.
-   * `foretold`: includes outcomes of entries that are still to come in this log.
+   * With `foretold`, it includes outcomes of entries that are still to come in this log.
    */
   slotWriter({ foretold = true } = {}): (writer: ByteWriter, slot: number) => void {
     const slots = new Map<number, SlotPart[]>();
@@ -349,12 +352,12 @@ export class SessionTable {
       });
   }
 
-  /** The outcome from a snapshot for a command that its slot already reflects. */
+  /** Returns the outcome that a snapshot has supplied for a command that its slot already reflects. */
   foretold(key: string, sequence: number): Remembered | undefined {
     return this.#foretold.get(key)?.get(sequence)?.outcome;
   }
 
-  /** The log has reached the snapshot's last slot. */
+  /** Drops the outcomes from a snapshot, once the log has caught up with the snapshot's last slot. */
   forgetForetold(): void {
     this.#foretold.clear();
   }
@@ -371,8 +374,8 @@ export class SessionTable {
   }
 
   /**
-   * Adds the output of a `slotWriter` in another group, whose slot has moved here. Acknowledgements of the client there are valid
-   * here too: the window of a session that is already known here continues at least as far.
+   * Imports the output of a `slotWriter` in another group, whose slot has migrated here. The client's acknowledgements there are
+   * valid here too: a session that is already known here advances its floor at least as far.
    */
   adoptSlot(reader: ByteReader): void {
     while (reader.remainingBytes > 0) this.#readSession(reader);
@@ -386,12 +389,12 @@ export class SessionTable {
     for (const session of this.#inOrder()) writeSessionHead(writer, session, 0);
   }
 
-  /** Corrects the outcome of a command that was applied without its slot. */
+  /** Corrects the outcome of a command that was applied while its slot was missing. */
   amend(key: string, sequence: number, slot: number, outcome: Remembered): void {
     this.#sessions.get(key)?.amend(sequence, slot, outcome);
   }
 
-  /** `amend` for the output of another replica's `slotWriter`. */
+  /** Calls `amend` for each outcome in the output of another replica's `slotWriter`. */
   amendSlot(reader: ByteReader): void {
     while (reader.remainingBytes > 0)
       readSlotPart(reader, (key, sequence, slot, outcome) => this.amend(key, sequence, slot, outcome));
@@ -435,7 +438,7 @@ function readSlotPart(
   }
 }
 
-/** Decoded replies are views; a kept reply must not keep the whole input alive. */
+/** Copies a decoded reply, which is a view: a remembered reply must not keep the whole input alive. */
 function owned(outcome: Remembered): Remembered {
   if (Buffer.isBuffer(outcome)) return Buffer.from(outcome);
   if (Array.isArray(outcome))
@@ -457,7 +460,7 @@ function writeSession(writer: ByteWriter, session: Session): void {
   });
 }
 
-/** `outcomes`: the number of outcomes that follow. */
+/** `outcomes` is the number of outcomes that follow. */
 function writeSessionHead(writer: ByteWriter, session: SlotPart['session'], outcomes: number): void {
   writer.raw(Buffer.from(session.key, 'latin1'));
   writer.varint(session.lastUsedMs);

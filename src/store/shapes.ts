@@ -8,18 +8,18 @@ const NO_KEY: KeyShape = { firstKey: 0, lastKey: 0, keyStep: 0 };
 
 type Shape = Pick<CommandDefinition, 'firstKey' | 'lastKey' | 'keyStep' | 'scope'>;
 
-/** The first word after the name is the only key. */
+/** The first argument is the only key. */
 export const ONE_KEY: Shape = { firstKey: 1, lastKey: 1, keyStep: 1, scope: 'keys' };
-/** The first two words after the name are keys. */
+/** The first two arguments are keys. */
 export const TWO_KEYS: Shape = { firstKey: 1, lastKey: 2, keyStep: 1, scope: 'keys' };
-/** Every word after the name is a key. */
+/** Every argument is a key. */
 export const ALL_KEYS: Shape = { firstKey: 1, lastKey: -1, keyStep: 1, scope: 'keys' };
 /** Keys and values alternate. */
 export const KEYS_AND_VALUES: Shape = { firstKey: 1, lastKey: -1, keyStep: 2, scope: 'keys' };
-/** The arguments say where the keys are (`keysOf`), and the first one is not always at the same place. */
+/** The key positions depend on the arguments (`keysOf`), including that of the first key. */
 export const MOVING_KEYS: Shape = { firstKey: 0, lastKey: 0, keyStep: 0, scope: 'keys' };
 
-/** Keys that follow their number, which is the word at this position after the name. No keys: the number is not valid. */
+/** For keys that follow their count, which is the argument at this position (from 1). An invalid count yields no keys. */
 export function countedKeys(position: number): (args: readonly Buffer[]) => KeyShape {
   return (args) => {
     const count = parseCount(args[position - 1]) ?? 0;
@@ -36,7 +36,7 @@ export const AT_CURSOR: Shape = { firstKey: 0, lastKey: 0, keyStep: 0, scope: 'c
 export const READS_COLLECTION = { isWrite: false, inEventualBuckets: 'collection' } as const;
 export const WRITES_COLLECTION = { isWrite: true, inEventualBuckets: 'collection' } as const;
 
-/** The first error among the parts, which becomes the answer to the whole command. */
+/** Returns the first error among the parts, which becomes the reply to the whole command. */
 export function firstError(replies: readonly Reply[]): ErrorReply | undefined {
   for (const reply of replies) if (reply instanceof ErrorReply) return reply;
   return undefined;
@@ -52,7 +52,7 @@ export function mergeSum(replies: readonly Reply[]): Reply {
   return sum;
 }
 
-/** Merges parts that all answer OK. */
+/** Merges parts that all reply OK. */
 export function mergeOk(replies: readonly Reply[]): Reply {
   return firstError(replies) ?? OK;
 }

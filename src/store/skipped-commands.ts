@@ -1,6 +1,6 @@
 /**
- * The way out when a logged command stops every replica, again at each start: the error names the command's place, and an operator
- * starts the nodes with `--skip-command PLACE`. A place is `log:index:position`.
+ * The escape hatch for a logged command that crashes every replica, again at each start: the error names the command's location,
+ * and an operator starts the nodes with `--skip-command PLACE`. The location has the form `log:index:position`.
  */
 import { asError, QuoinError } from '../base/errors.js';
 import type { CommandDefinition } from './command.js';
@@ -19,7 +19,10 @@ export function isPlace(text: string): boolean {
   return /^(0|[1-9]\d{0,15}):(0|[1-9]\d{0,15}):(0|[1-9]\d{0,15})$/.test(text);
 }
 
-/** Adds the place to the error of a command. An error with a code has a cause outside of the command, such as the disk, and stays as it is. */
+/**
+ * Adds the command's location to its error. An error with a code has a cause outside the command, such as the disk, and is
+ * returned unchanged.
+ */
 export function describeFailure(error: unknown, { name }: CommandDefinition, place: string): unknown {
   if (error instanceof QuoinError) return error;
   return new Error(

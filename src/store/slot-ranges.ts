@@ -34,20 +34,20 @@ export class SlotSet {
     return this.#ranges;
   }
 
-  /** Replaces the slots; `owned`: 1 for each of them. */
+  /** Replaces the slots. `owned` has a 1 for each slot in the set. */
   replace(owned: Uint8Array): void {
     this.#owned.set(owned);
     this.#ranges = slotRangesOf(Uint16Array.from(owned), 1);
     this.#members = undefined;
   }
 
-  /** The single slots; created when first needed. */
+  /** The individual slots, computed when first needed. */
   get members(): ReadonlySet<number> {
     this.#members ??= new Set(this.toArray());
     return this.#members;
   }
 
-  /** The single slots, ascending. */
+  /** Returns the individual slots in ascending order. */
   toArray(): number[] {
     const slots: number[] = [];
     this.forEachSlot((slot) => slots.push(slot));
@@ -58,7 +58,7 @@ export class SlotSet {
     return this.#owned[slot] === 1;
   }
 
-  /** First token after the run that holds `token`; the token itself when it is in no run. */
+  /** Returns the first key hash after the run that contains `token`, or `token` itself when it is in no run. */
   endOfRun(token: number): number {
     const slot = slotOfToken(token);
     for (const range of this.ranges)
@@ -66,7 +66,7 @@ export class SlotSet {
     return token;
   }
 
-  /** The first owned token at or after `token`, or the end of the ring. */
+  /** Returns the first owned key hash at or after `token`, or `TOKEN_END`. */
   nextToken(token: number): number {
     const slot = slotOfToken(token);
     for (const range of this.ranges) {

@@ -1,18 +1,20 @@
 /**
  * The key-value state machine of one replica group on one node: entries of the group's log in, state and replies out.
  *
- * State: the group's slots (`slots/slot-table.ts`), log time, the buckets opened in this log with their keys (`open-buckets.ts`), the
+ * State: the group's slots (`slots/slot-table.ts`), log time, the buckets opened in this log with their keys (`open-buckets.ts`),
+ * the
  * sessions (`sessions.ts`), and for each slot that came with a snapshot the index it already reflects (`reflected-slots.ts`).
  *
  * Invariants:
- * - `apply` depends on state and entry alone: no clock, no chance, no cluster map;
- * - an entry or a head of a level that this node does not speak stops it, before anything of them is used;
- * - a write of a session happens once, however often it stands in the log;
- * - versions grow (`log-versions.ts`), also when slots come from a group that was further;
+ * - `apply` depends on state and entry alone: no clock, no randomness, no cluster map;
+ * - an entry or snapshot metadata of a level that this node does not support stops it, before any of it is used;
+ * - a write of a session is applied once, however often it appears in the log;
+ * - versions grow (`log-versions.ts`), even when slots come from a group whose versions were higher;
  * - a command on a slot that is not the group's changes nothing, and is not remembered;
- * - a slot that is missing here (`slots/missing-slots.ts`) is neither read nor written, until it has been copied from another replica;
+ * - a slot that is missing here (`slots/missing-slots.ts`) is neither read nor written, until it has been copied from another
+ *   replica;
  * - the effects of a trial are applied only to the state that it has seen (`trial/entry-guard.ts`);
- * - reads change nothing, those that stand in an entry included, and so need not run where no request waits for the reply.
+ * - reads change nothing, even those in a log entry, and so need not run where no request waits for the reply.
  */
 
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
@@ -83,24 +85,24 @@ import { WorkEstimate } from './work-estimate.js';
 
 export interface StateMachineOptions {
   readonly group: number;
-  /** Of the group's log; default: that of its Raft log. */
+  /** The number of the group's log. Default: that of its Raft log. */
   readonly logNumber?: number;
   /** The slots with which the group began. */
   readonly slots: readonly SlotRange[];
   readonly engines: LogEngineProvider;
-  /** Shared by all groups of a node, as the engines are; absent: there is no other group. */
+  /** Shared by all groups of a node, as the engines are. Absent if there is no other group. */
   readonly holders?: SlotHolders;
   /** Counts how much slots are used. */
   readonly loads?: SlotLoads | undefined;
-  /** The same. */
+  /** Shared by all groups of a node. */
   readonly copies?: RecordCopies;
-  /** The same; absent: no bucket keeps its history on disk. */
+  /** Shared by all groups of a node. Absent if no bucket keeps its history on disk. */
   readonly histories?: StoredHistories;
-  /** The same. */
+  /** Shared by all groups of a node. */
   readonly nodeLevel?: NodeLevel;
-  /** The same. */
+  /** Shared by all groups of a node. */
   readonly recentReplies?: RecentReplies;
-  /** The places of the commands that an operator has told this node to skip (`skipped-commands.ts`). */
+  /** The log positions of the commands that an operator has told this node to skip (`skipped-commands.ts`). */
   readonly skippedCommands?: ReadonlySet<string> | undefined;
 }
 
@@ -111,13 +113,13 @@ export function createStateMachine(options: StateMachineOptions): GroupStateMach
 const HEAD_FORMAT = 8;
 /** As format 8, without scripts: earlier versions of Quoin can read it as long as no script has run. */
 const UNSCRIPTED_HEAD_FORMAT = 7;
-/** As format 7, without slots that are on their way here. */
+/** As format 7, without incoming slots. */
 const TIMED_HEAD_FORMAT = 6;
-/** As format 4, with a slot that arrives in parts. This one and those before it are of logs in which no version goes by time. */
+/** As format 4, plus a slot that arrives in parts. This format and earlier ones belong to logs whose versions are not based on time. */
 const ARRIVING_HEAD_FORMAT = 5;
 /** As format 3, with the slots that are missing. */
 const MISSING_HEAD_FORMAT = 4;
-/** As format 3, without what moving slots leave behind: the group has those with which it began. */
+/** As format 3, without the state of slot migrations: the group has its initial slots. */
 const UNMOVED_HEAD_FORMAT = 2;
 /** As format 2, without the version and the removed versions. */
 const FIRST_HEAD_FORMAT = 1;
@@ -127,9 +129,15 @@ const REPLY_FORGOTTEN = ErrorReply.of(
   'this command was carried out before, and its reply is no longer kept',
 );
 const TOO_MANY_UNDER_WAY = ErrorReply.of('OVERLOADED', 'the session has too many unacknowledged commands');
-/** The answer to a command on a slot of another group. It is for the group's replica alone, which gives the request back. */
+/**
+ * The reply to a command on a slot of another group. Only the group's replica sees it, and hands the request back to be routed
+ * again.
+ */
 export const SLOT_MOVED = ErrorReply.of('NOT_LEADER', 'the slot belongs to another group');
-/** The answer to a command on a slot that is missing here. It is for the group's replica alone, which gives the request back. */
+/**
+ * The reply to a command on a slot that is missing here. Only the group's replica sees it, and hands the request back to be
+ * routed again.
+ */
 export const SLOT_MISSING = ErrorReply.of('NOT_LEADER', 'the slot is being copied from another replica');
 
 /** Commands by which a leader removes keys of any of the group's slots. */
@@ -167,7 +175,7 @@ class StateMachine implements GroupStateMachine {
   readonly #missing = new MissingSlots();
   readonly #sources = new ScriptSources(() => !this.#missing.isEmpty);
   readonly scripts = new Scripts(this.#sources);
-  /** Has the version and the time of the log. */
+  /** Holds the current version and the log time. */
   readonly #runner: CommandRunner = new CommandRunner({
     bucketOpened: (bucket) => this.#late.noteBucket(this.#runner.version, bucket),
     isAlone: () => this.isAlone,
@@ -177,16 +185,16 @@ class StateMachine implements GroupStateMachine {
   readonly #late: LateSlots;
   #leadsSinceMs = -1;
   idleMet: BucketKeySpace['idleMet'] = [];
-  /** Of the slots that came with a snapshot. */
+  /** For each slot that came with a snapshot, the log index that it already reflects. */
   readonly #reflected = new ReflectedSlots();
   readonly #copies: RecordCopies;
   readonly #keysAhead = new KeysAhead((bucketId) => this.#buckets.get(bucketId)?.keyspace);
   /** The entry that is being applied, and the version of its first command. */
   #index = 0;
   #firstVersion = 0;
-  /** Do the requests of the present entry wait here for their answers? */
+  /** Whether requests on this node wait for the replies of the entry being applied. */
   #isAnswering = false;
-  /** True after a reset: an engine may still hold keys that an earlier, broken off snapshot left there. */
+  /** True after a reset: an engine may still hold keys that an earlier, interrupted snapshot left there. */
   #isEmptied = false;
   readonly #versions = new LogVersions();
   #readSeed = 0;
@@ -288,7 +296,7 @@ class StateMachine implements GroupStateMachine {
     );
   }
 
-  /** Returns whether the slot is not here as of the last applied entry. */
+  /** Returns whether the slot's content here differs from that as of the last applied entry, because it is missing or ahead. */
   #isUnsettled(slot: number): boolean {
     return this.#missing.has(slot) || this.#reflected.reflects(slot, this.#index + 1);
   }
@@ -356,7 +364,7 @@ class StateMachine implements GroupStateMachine {
     while (cursor.next()) {
       if (this.#runner.version >= limit) throw new DecodeError('an entry holds too many commands');
       if (cursor.startsSubBatch) {
-        // What the client acknowledged while this very batch was gathered counts from its end on.
+        // Acknowledgements that the client made while this sub-batch was being gathered take effect only at its end.
         const floor = Math.min(cursor.acknowledgedBelow, cursor.firstSequence);
         session = undefined;
         if (cursor.hasSession) {
@@ -439,7 +447,7 @@ class StateMachine implements GroupStateMachine {
     this.scripts.resetEngine();
   }
 
-  /** The place of the command that is being applied. */
+  /** The log position of the command that is being applied. */
   get #place(): string {
     return formatPlace(this.#logNumber, this.#index, this.#runner.version - this.#firstVersion);
   }
@@ -449,14 +457,14 @@ class StateMachine implements GroupStateMachine {
     this.level = level;
   }
 
-  /** Why a read of this slot cannot be answered here. */
+  /** Returns the error if a read of this slot cannot be served here. */
   #absenceOf(definition: CommandDefinition, slot: number): ErrorReply | undefined {
     if (!this.slotTable.isOwnedHere(slot)) return SLOT_MOVED;
     return !this.#missing.isEmpty && this.#isAboutMissing(definition, slot) ? SLOT_MISSING : undefined;
   }
 
   #isAboutMissing(definition: CommandDefinition, slot: number): boolean {
-    // A read without a key, or from a cursor on, is about all slots.
+    // A read without a key, or with a cursor, concerns all slots.
     const isAboutAll = slot === NO_SLOT || definition.cursorToken !== undefined;
     return isAboutAll ? !definition.isWrite : this.#missing.has(slot);
   }
@@ -467,13 +475,13 @@ class StateMachine implements GroupStateMachine {
     this.#runner.logTimeMs = timeMs;
   }
 
-  /** Slots have come from a group whose versions or time were further. */
+  /** Raises the version and the log time after slots have arrived from a group that was ahead in either. */
   #raise(nextVersion: number, logTimeMs: number): void {
     this.#advanceTime(logTimeMs);
     this.#runner.version = this.#versions.raise(this.#runner.version, nextVersion);
   }
 
-  /** The slot that a command is about, or `NO_SLOT`. `token`: its first key's, or `NO_TOKEN`. */
+  /** Returns the slot that a command concerns, or `NO_SLOT`. `token` is the hash of its first key, or `NO_TOKEN`. */
   #slotOf(bucketId: number, definition: CommandDefinition, args: readonly Buffer[], token: number): number {
     if (definition.cursorToken !== undefined)
       return Math.min(SLOT_COUNT - 1, slotOfToken(definition.cursorToken(args)));
@@ -485,14 +493,14 @@ class StateMachine implements GroupStateMachine {
     return key === undefined ? NO_SLOT : this.#buckets.placesOf(bucketId).slotOf(key);
   }
 
-  /** The slot whose keys a command can change; `NO_SLOT`: many slots; undefined: the command changes no keys. */
+  /** Returns the slot whose keys a command can change, `NO_SLOT` if it can change many slots, or undefined if it changes no keys. */
   #changedSlotOf({ bucketId, definition, args }: BucketCommand): number | undefined {
     if (isOnManySlots(definition)) return NO_SLOT;
     const slot = this.#slotOfFirstKey(bucketId, definition, args);
     return slot === NO_SLOT ? undefined : slot;
   }
 
-  /** `token`: the first key's, or `NO_TOKEN` when it is not known. */
+  /** `token` is the hash of the first key, or `NO_TOKEN` if it is not known. */
   #applyWrite(
     cursor: BatchCursor,
     definition: CommandDefinition,
@@ -529,7 +537,7 @@ class StateMachine implements GroupStateMachine {
       session?.remember(sequence, slot, APPLIED);
       return SLOT_MISSING;
     }
-    // Upkeep that is lost does not matter, because a leader repeats it.
+    // A skipped expiry or eviction does not matter, because the leader repeats it.
     if (isOnManySlots(definition) && !isUpkeep(definition)) this.#missing.skip(NO_SLOT, this.#runner.version);
     this.#runner.slot = slot;
     if (this.#isAnswering) this.#loads?.noteWrite(slot, args);
@@ -538,11 +546,12 @@ class StateMachine implements GroupStateMachine {
       reply = this.#runner.run(bucketId, definition, args, token, false);
     } catch (error) {
       if (!(error instanceof RecordDamaged)) throw describeFailure(error, definition, this.#place);
-      // What the command would have read is nowhere any more as it was: the others have applied it. So the slot is copied from them,
-      // with what the command has done. If it is damaged there too, the log has the command.
+      // The record that the command needs no longer exists anywhere in its old state, because the other replicas have applied the
+      // command. So the slot is copied from them, including the command's effects. If it is damaged there too, the log still has
+      // the command.
       const { version, logTimeMs: timeMs } = this.#runner;
       this.#late.begin(this.buckets.values(), { index: this.#index, version: this.#firstVersion, timeMs });
-      // Upkeep can be repeated at any time. Other commands may have changed some records already.
+      // Expiry and eviction can be repeated at any time. Other commands may already have changed some records.
       const isUnchanged = isUpkeep(definition) || !this.#buckets.haveChangedAt(version);
       this.declareMissing([slotOfToken(error.token)], isUnchanged);
       return this.#applyWrite(cursor, definition, token, session);
@@ -551,7 +560,7 @@ class StateMachine implements GroupStateMachine {
     return reply;
   }
 
-  /** The reply to a command that must not be carried out, or was carried out before. Undefined: it can be carried out. */
+  /** Returns the reply to a command that must not be executed or was executed before, or undefined if it can be executed. */
   #refusalOf(
     definition: CommandDefinition,
     slot: number,
@@ -605,7 +614,10 @@ class StateMachine implements GroupStateMachine {
     return this.#isAboutMissing(definition, this.#slotOf(bucketId, definition, args, NO_TOKEN));
   }
 
-  /** A slot that has left is not missing any more. While a slot is leaving, commands on it are refused, so older content cannot catch up. */
+  /**
+   * Handles the migration of a missing slot. A slot that has left is no longer missing. While a slot is leaving, commands on it
+   * are rejected, so older content cannot catch up.
+   */
   #missingMoved(slot: number): void {
     if (this.slotTable.isHeld(slot)) this.#missing.beginAgain(slot);
     else this.#missing.delete(slot);
@@ -629,7 +641,7 @@ class StateMachine implements GroupStateMachine {
     const slot = this.#slotOf(bucketId, definition, args, token);
     const absence = this.#absenceOf(definition, slot);
     if (absence !== undefined) return absence;
-    // What has expired by the log has expired, whatever this leader's clock says.
+    // A key that has expired by log time is expired, whatever this leader's clock says.
     const effectiveMs = Math.max(nowMs, this.#runner.logTimeMs);
     const use = keyspace.keeper === undefined ? PEEKED : this.#useByReader(definition, keyspace.keeper);
     keyspace.prepare(this.#runner.version, effectiveMs, this.#runner.logTimeMs, true, use);
@@ -681,11 +693,11 @@ class StateMachine implements GroupStateMachine {
     nowMs: number,
     found: (bucketId: number, key: Buffer, version: number) => void,
   ): number {
-    // All buckets walk the same stretch of the ring: each may shorten it for the next ones, and the cursor is where the
-    // shortest ended. What was found beyond is found again, which does no harm.
+    // All buckets scan the same token range. Each may shorten it for the following ones, and the cursor is where the shortest
+    // scan ended. Keys found beyond that are found again, which is harmless.
     const buckets = Math.max(1, this.#buckets.count);
     const budget = Math.max(1, Math.floor(maxKeys / buckets));
-    // What is missing may be unreadable: the walk ends before it, and continues behind it.
+    // A missing slot may be unreadable, so the scan stops before it and resumes after it.
     const missing = this.#missing.nextFrom(slotOfToken(fromToken));
     if (missing === slotOfToken(fromToken)) return firstTokenOfSlot(missing + 1) % TOKEN_END;
     let next = missing === undefined ? TOKEN_END : firstTokenOfSlot(missing);
@@ -724,7 +736,7 @@ class StateMachine implements GroupStateMachine {
     this.feed.resume(this.buckets.values(), bytes);
   }
 
-  /** `isOwn`: this replica has encoded the head. */
+  /** `isOwn` is true if this replica encoded the metadata itself, as for a checkpoint. */
   #restore(bytes: Buffer, isOwn: boolean): void {
     const reader = new ByteReader(bytes);
     const first = reader.u8();
@@ -777,7 +789,7 @@ class StateMachine implements GroupStateMachine {
       const isKept = openBefore.has(id) && this.#buckets.has(id);
       for (const slot of heldBefore) if (!isKept || !this.slotTable.isHeld(slot)) engine.clearSlot(slot);
     }
-    // What an earlier snapshot has left there, which broke off.
+    // Discard records that an earlier, interrupted snapshot left behind.
     const held = this.slotTable.heldSlots();
     for (const [id, { keyspace }] of this.#buckets.entries())
       keyspace.discard(openBefore.has(id) ? held.filter((slot) => !kept.has(slot)) : held);
@@ -788,7 +800,7 @@ class StateMachine implements GroupStateMachine {
     if (this.#hasPlaceFor(slot)) this.#buckets.clearSlot(slot);
   }
 
-  /** Are records of the slot put in place here, because the group owns it or will get it? */
+  /** Returns whether records of the slot are installed here, because the group holds it or is importing it. */
   #hasPlaceFor(slot: number): boolean {
     return this.slotTable.isHeld(slot) || this.incomingSlots.has(slot);
   }
@@ -804,7 +816,7 @@ class StateMachine implements GroupStateMachine {
 
   beginCopy(bucketIds: ReadonlySet<number>, aheadMs: number, follows: boolean): GroupCopy {
     const engines = new Map<number, Engine>();
-    // Their first elements may come later.
+    // Open the elements buckets now, since a bucket may get its first elements during the copy.
     if (follows) for (const id of bucketIds) this.#buckets.get(id)?.keyspace.openElements();
     for (const [id, { keyspace }] of this.#buckets.entries())
       if (bucketIds.has(ownerIdOf(id))) engines.set(id, keyspace.engine);
@@ -882,7 +894,7 @@ class StateMachine implements GroupStateMachine {
   }
 
   setSlotReflects(slot: number, index: number): void {
-    // What was left out comes with the log, when the slot comes back.
+    // A slot that is not held was left out; its content arrives through the log if the slot comes back.
     if (this.slotTable.isHeld(slot)) this.#reflected.set(slot, index);
     this.#missing.delete(slot);
   }

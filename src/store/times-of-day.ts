@@ -1,10 +1,10 @@
 /**
- * Times of day in commands and answers (EXPIREAT, SET ... PXAT, PEXPIRETIME): clients refer to the wall clock of the node that
- * they ask, but keys expire by a time that no wall clock changes (`protocol/time`, `replication/log/log-time.ts`). The node that
- * executes a command converts its times to that clock once, and the times in the answer back. Where both clocks agree nothing is
- * changed.
+ * Converts wall-clock times in commands and replies (EXPIREAT, SET ... PXAT, PEXPIRETIME). Clients refer to the wall clock of the
+ * node that they talk to, but keys expire by a clock that wall-clock changes do not affect (`protocol/time`,
+ * `replication/log/log-time.ts`). The node that executes a command converts its times to that clock once, and converts the times
+ * in the reply back. Nothing is changed while both clocks agree.
  *
- * Redis's rules for the arguments still apply: refused arguments are not converted, and times in the past stay in the past.
+ * Redis's rules for the arguments still apply: invalid arguments are not converted, and times in the past stay in the past.
  */
 import type { CommandDefinition, TranslatedCommand } from './command.js';
 import { quoinExec } from './commands/quoin-exec.js';
@@ -26,13 +26,16 @@ export class ClockDifference {
   }
 }
 
-/** May the command have a time of day, or answer with one? Called for each request. */
+/** Returns whether the command or its reply may contain a wall-clock time. Called for each request. */
 export function concernsTimes(definition: CommandDefinition, args: readonly Buffer[]): boolean {
   if (definition.onOtherClock === undefined) return definition === quoinExec;
   return args.length >= (definition.timedFromArguments ?? 0);
 }
 
-/** The command for a clock that is `aheadMs` ahead. Undefined: it does not change, because it has no time or the clocks agree. */
+/**
+ * Translates the command for a clock that is `aheadMs` ahead. Returns undefined if nothing changes, because the command has no
+ * time or the clocks agree.
+ */
 export function translateTimes(
   definition: CommandDefinition,
   args: readonly Buffer[],

@@ -5,8 +5,9 @@
  *   second argument  format u8 (2) | watched count varint | (bucketId varint | key bytes | version varint | absentSince varint)*
  *                    | command count varint | (bucketId varint | commandId varint | argc varint | argument bytes*)*
  *
- * where bytes are a varint length and the content, and an `absentSince` of 0 means none. Format 1 lacks `absentSince`. Format 3 has behind its number
- * the token (varint) that must hold its lock (`locks.ts`), and then continues as format 2. All keys, including watched ones, are in one slot.
+ * where bytes are a varint length and the content, and an `absentSince` of 0 means none. Format 1 lacks `absentSince`. Format 3
+ * follows the format byte with the fencing token (varint) that must hold its lock (`locks.ts`), and then continues as format 2.
+ * All keys, including watched ones, are in one slot.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
 import type { KeyPlaces } from '../base/key-places.js';
@@ -17,10 +18,13 @@ const FORMAT = 2;
 const FORMAT_WITHOUT_ABSENCE = 1;
 const FORMAT_WITH_TOKEN = 3;
 
-/** Reads over all keys of a bucket. */
+/** The read commands that iterate over all keys of a bucket. */
 export const WALKS: ReadonlySet<string> = new Set(['dbsize', 'keys', 'randomkey', 'scan']);
 
-/** Returns whether a transaction can hold a command. Where keys are spread, other groups have some of those that a walk reads. */
+/**
+ * Returns whether a command is allowed in a transaction. `WALKS` are not allowed where keys are spread, since other groups hold
+ * some of the keys.
+ */
 export function isForTransactions({ name, scope }: CommandDefinition, places: KeyPlaces): boolean {
   return scope === 'keys' || (places.areTogether && WALKS.has(name));
 }
@@ -29,7 +33,7 @@ export function isForTransactions({ name, scope }: CommandDefinition, places: Ke
 export interface WatchedKey {
   readonly bucketId: number;
   readonly key: Buffer;
-  /** The required version; 0: the key must be absent. */
+  /** The required version, or 0 if the key must be absent. */
   readonly version: number;
   /** The key must have been absent ever since the group's log was at this position, which is above 0; `version` is 0 then. */
   readonly absentSince?: number | undefined;
@@ -42,7 +46,7 @@ export interface QueuedCommand {
 }
 
 export interface DecodedTransaction {
-  /** Must hold its lock; undefined: none has to. */
+  /** The fencing token that must hold its lock, or undefined if there is none. */
   readonly token: number | undefined;
   readonly watched: readonly WatchedKey[];
   readonly commands: readonly {
@@ -52,7 +56,10 @@ export interface DecodedTransaction {
   }[];
 }
 
-/** Arguments of `quoin.exec`. `routingKey`: any key of the transaction's slot. `token`: must hold its lock. */
+/**
+ * Encodes the arguments of `quoin.exec`. `routingKey` is any key of the transaction's slot. `token` is a fencing token that must
+ * hold its lock.
+ */
 export function encodeTransaction(
   routingKey: Buffer,
   watched: readonly WatchedKey[],

@@ -1,6 +1,6 @@
 /**
  * Determines how much memory a bucket would need after commands that are not in the log yet. Their arguments do not show it:
- * SETRANGE with a word of one byte may create a value of 100 MB, and APPEND extends the present value. So the commands run on a
+ * SETRANGE with a one-byte argument may create a value of 100 MB, and APPEND extends the current value. So the commands run on a
  * key space that reads the stored records and keeps writes separate. Commands of one transaction see the writes of earlier ones.
  *
  * Invariant: no stored record changes, and no key counts as used.
@@ -17,7 +17,7 @@ import type { Scripts } from './scripts/scripts.js';
 import type { GroupStateMachine } from './types.js';
 import type { UndoList } from './undo-list.js';
 
-/** What a record costs a script besides its value. */
+/** The bytes that a script is charged per record, in addition to its value. */
 const BYTES_OF_RECORD = 128;
 
 export interface TriedCommand {
@@ -27,17 +27,17 @@ export interface TriedCommand {
 
 export class TrialWrites implements KeySpace, ExecutionContext {
   readonly keyspace = this;
-  /** Later than all that is stored. */
+  /** Higher than the version of any stored record. */
   readonly version = Number.MAX_SAFE_INTEGER;
   readonly nowMs: number;
   readonly level: number;
   readonly scripts: Scripts;
   readonly #keeper: RetentionKeeper;
-  /** Stored keys that the commands depend on, as latin-1 strings: evicting them to make room would change the commands' results. */
+  /** Stored keys that the commands depend on, as latin-1 strings: evicting them to free memory would change the commands' results. */
   readonly read = new Set<string>();
-  /** Of a script, which pays for what it writes. */
+  /** The undo list of a running script, through which the script is charged for its writes. */
   #undo: UndoList | undefined;
-  /** By key, as a latin-1 string; undefined: removed. */
+  /** The written records by key, as a latin-1 string. Undefined marks a removed key. */
   readonly #written = new Map<string, EngineRecord | undefined>();
 
   constructor(
@@ -57,7 +57,7 @@ export class TrialWrites implements KeySpace, ExecutionContext {
     try {
       definition.execute(this, args);
     } catch (error) {
-      // What collections need follows from the arguments alone.
+      // Rejections are ignored. Commands on collections need no trial: their memory follows from their arguments alone.
       if (!(error instanceof Refusal)) throw error;
     }
   }
@@ -66,7 +66,7 @@ export class TrialWrites implements KeySpace, ExecutionContext {
     return this.#keeper.places;
   }
 
-  /** Memory for all written records, and how much more that is than their keys use now. */
+  /** Returns the memory that all written records need, and by how much that exceeds what their keys use now. */
   sizes(): { readonly storedBytes: number; readonly addedBytes: number } {
     let storedBytes = 0;
     let presentBytes = 0;
@@ -95,7 +95,7 @@ export class TrialWrites implements KeySpace, ExecutionContext {
     const record = this.#keeper.recordOf(key);
     const isDead = record !== undefined && record.expiresAtMs !== 0 && record.expiresAtMs <= this.nowMs;
     if (record === undefined || isDead) return undefined;
-    // What a command needs for a string in pieces is estimated from the length alone. Untouched zeros take no memory.
+    // For a chunked string, the estimate needs only its length. Untouched zero pages take no memory.
     const length = piecesIn(record.value)?.length;
     return length === undefined ? record : { ...record, value: Buffer.alloc(length) };
   }

@@ -52,19 +52,19 @@ export interface RetentionPolicy {
 export interface QuorumPolicy {
   /** Replicas of each key: the first n members of its group. */
   readonly n: number;
-  /** Replicas that must answer a read, and have a write, unless the request says otherwise; at most n. */
+  /** Replicas that must respond to a read (`r`) and acknowledge a write (`w`), unless the request says otherwise; at most n. */
   readonly r: number;
   readonly w: number;
   readonly readRepair: boolean;
   readonly hintedHandoff: boolean;
   readonly antiEntropy: boolean;
-  /** A read asks all replicas and returns the first record found. Absent: r of them are compared. */
+  /** If true, a read asks all replicas and returns the first record found. Otherwise r replicas are compared. */
   readonly firstFound?: boolean;
-  /** With w = 1 a write is acknowledged once a replica has it on its disk. Absent: in its memory. */
+  /** If true, a write with w = 1 is acknowledged once a replica has it on disk, instead of in memory. */
   readonly durable?: boolean;
   /** Records up to this version were flushed; 0: none were. */
   readonly flushedThrough: number;
-  /** True: n was configured. Otherwise it follows the size of the groups, up to 3. */
+  /** Whether n was configured explicitly. Otherwise it follows the size of the groups, up to 3. */
   readonly keepsN?: boolean;
   /** The configured r and w: the effective ones are lower while n is. Absent: a majority of n, which follows n. */
   readonly chosenR?: number;
@@ -79,7 +79,7 @@ export interface PrimaryPolicy {
 
 /** Built-in buckets are numbered from here on, except for the first three: so the numbers of users' buckets do not change. */
 export const FIRST_STANDING_ID = 60_001;
-/** Numbers from here on are random: for buckets created in a part of a ring without a master that may have been separated. */
+/** Ids from here on are chosen at random. They are for buckets created in a masterless ring while it may be partitioned. */
 export const FIRST_RANDOM_ID = 2 ** 30;
 
 /** A bucket's policy as in the cluster map. */
@@ -91,9 +91,9 @@ export interface BucketDescription {
   readonly engine: EngineKind;
   /** Time to live for keys that are written without one; 0 = none. */
   readonly ttlMs: number;
-  /** The slot of all keys, which live together. Absent: the keys are spread over all slots (`base/key-places.ts`). */
+  /** The slot of all keys, if the bucket keeps them together. Absent if they are spread over all slots (`base/key-places.ts`). */
   readonly slot?: number;
-  /** Latest changes that each replica keeps on disk for watchers, in all groups together. Absent: none. */
+  /** The size of the change history that each replica keeps on disk for watchers, over all groups. Absent if there is none. */
   readonly historyBytes?: number;
   /** Absent: no bounds. */
   readonly retention?: RetentionPolicy;
@@ -104,8 +104,8 @@ export interface BucketDescription {
 }
 
 /**
- * A bucket that has become part of another one. Both parts of a ring without a master have created a bucket with this name while
- * they were separated; its records are moved to the other bucket, to which its number refers now.
+ * A bucket that has been merged into another one, because both sides of a partitioned masterless ring created a bucket with this
+ * name. Its records are moved to the other bucket, to which its id now refers.
  */
 export interface JoinedBucket {
   readonly bucket: BucketDescription;
@@ -127,7 +127,7 @@ export interface BucketChanges {
   readonly maxIdleMs?: number;
   readonly maxMemoryBytes?: number;
   readonly eviction?: EvictionPolicy;
-  /** 0: none. */
+  /** 0 turns the history off. */
   readonly historyBytes?: number;
   /** From here to `antiEntropy`: only for buckets with quorum replication. */
   readonly n?: number;
@@ -161,8 +161,8 @@ export interface SessionStamp {
 }
 
 /**
- * A read met a key that has expired by the leader's clock but not yet by the log's, or one that has been idle for too long
- * (`idleMet`): advance the log's time, remove idle keys, then read again, all through the log.
+ * Returned by a read that found a key that has expired by the leader's clock but not yet by log time, or that has been idle for
+ * too long (`idleMet`). The caller must advance the log time, remove idle keys and repeat the read, all through the log.
  */
 export const CLOCK_BEHIND: unique symbol = Symbol('clock behind');
 
@@ -183,11 +183,11 @@ export interface EngineProvider {
 
 /** `EngineProvider` for state machines. */
 export interface LogEngineProvider extends EngineProvider {
-  /** Is there an engine for the bucket, open or on the disk? */
+  /** Returns whether the bucket has an engine, either open or on disk. */
   has(bucket: HostedBucket): boolean;
   /**
-   * The table in which a slot waits that arrives in parts through the log with this number. It is stored on disk, however large
-   * it grows.
+   * Opens the staging table for a slot that arrives in parts through the log with this number. It is stored on disk, however
+   * large it grows.
    */
   openStage(logNumber: number): Engine;
 }
@@ -201,7 +201,7 @@ export interface GroupStateMachine {
   readonly slotTable: SlotTable;
   /** Encodes slots that move to other groups. */
   readonly slotMoves: Pick<SlotMoves, 'encodeAdoptFetched' | 'withoutKnownScripts'>;
-  /** Slots of other groups that will move here, as far as this replica has them. */
+  /** Slots that are migrating here from other groups, as far as this replica has fetched them. */
   readonly incomingSlots: IncomingSlots;
   /** A slot that arrives from another group in parts. */
   readonly slotArrivals: Pick<SlotArrivals, 'current' | 'expects' | 'encodeNext'>;
@@ -213,25 +213,25 @@ export interface GroupStateMachine {
   readonly contents: SlotContents;
   /** The highest level of any applied entry. The state has nothing of a higher one. */
   readonly level: number;
-  /** There is no other replica: a damaged record is lost. */
+  /** Whether this is the only replica, so that a damaged record is lost. */
   isAlone: boolean;
   /** Runs scripts, and knows their sources. */
   readonly scripts: Scripts;
-  /** Identifies the present state. */
+  /** Identifies the current state. */
   readonly lastChange: LastChange;
   /** Slots that are neither read nor written here until they are whole again. */
   readonly missingSlots: ReadonlySet<number>;
   /**
-   * Declares slots as missing, whatever the engines hold of them. `isCurrent`: the stored content is right, except for damaged
-   * records.
+   * Declares slots as missing, whatever the engines hold of them. `isCurrent` means that the stored content is up to date, except
+   * for damaged records.
    */
   declareMissing(slots: Iterable<number>, isCurrent?: boolean): void;
   /**
-   * Prepares for fetching missing slots: from now on the state machine takes the notes that they need to catch up from the log.
-   * Returns the entry as of which their content must be, or a later one.
+   * Prepares for fetching missing slots: from now on the state machine records what they need to catch up from the log. Returns
+   * the lowest log index that the fetched content must reflect.
    */
   awaitMissing(appliedIndex: number): number;
-  /** Does the command concern a slot that is missing here? */
+  /** Returns whether the command concerns a slot that is missing here. */
   lacksSlotOf(command: BucketCommand): boolean;
   /** The time of the last applied entry (milliseconds since 1970), never decreasing. */
   readonly logTimeMs: number;
@@ -250,7 +250,7 @@ export interface GroupStateMachine {
   servesSlot(command: BucketCommand): boolean;
   /** Returns whether the command with this session and sequence has been applied. */
   hasOutcome(stamp: SessionStamp): boolean;
-  /** Restores what a script has left behind that was interrupted during `read`. */
+  /** Resets the state left behind by a script that was interrupted during `read`. */
   abandonRead(bucketId: number): void;
   /** Executes a read on the applied state, with the leader's clock. */
   read(
@@ -262,23 +262,26 @@ export interface GroupStateMachine {
   /** The changes of watched buckets. */
   readonly feed: ChangeFeed;
   /**
-   * Returns records of a bucket from a token on, as of the last applied entry. Undefined: the group or this replica does not have the
-   * slot.
+   * Returns the records of a bucket from a token (key hash) on, as of the last applied entry. Returns undefined if the group or
+   * this replica does not have the slot.
    */
   presentRecords(bucketId: number, fromToken: number, maxBytes: number): PresentRecords | undefined;
-  /** Has the bucket's engine on this node hardly any room for more records? Applies with and without bounds. */
+  /**
+   * Returns whether the bucket's engine on this node is almost out of space for records, whether or not the bucket has a memory
+   * limit.
+   */
   isFull(bucketId: number): boolean;
-  /** The keepers of open buckets that have bounds and an engine that can enforce them, by id. */
+  /** The `RetentionKeeper` of each open bucket that has idle or memory limits and an engine that can enforce them, by bucket id. */
   readonly retention: ReadonlyMap<number, RetentionKeeper>;
   /**
-   * Sets the time (monotonic) for further uses of keys, and since when this node leads the group (-1: it does not). Needed where
-   * there are keepers, once per batch. Reads count as uses where the node leads; idle keys are hidden once it has led for the
-   * idle time, because before that it did not see all reads.
+   * Sets the monotonic time recorded for subsequent key accesses, and the time since which this node leads the group (-1 if it
+   * does not). It must be called once per batch if any bucket has retention limits. Reads count as accesses only on the leader.
+   * Idle keys are hidden only once the node has led for the idle time, because before that it did not see all reads.
    */
   noteUseTime(nowMs: number, leadsSinceMs: number): void;
-  /** Keys that the last `read` met and that had been idle for too long; then it returned `CLOCK_BEHIND`. */
+  /** The keys that the last `read` found idle for too long. If there are any, it returned `CLOCK_BEHIND`. */
   readonly idleMet: readonly { readonly key: Buffer; readonly version: number }[];
-  /** False: no record expires. */
+  /** False if no record has an expiry time. */
   readonly mayExpire: boolean;
   /**
    * Searches for expired keys in the live state and examines at most `maxKeys`; returns the cursor to continue with. The leader
@@ -291,21 +294,24 @@ export interface GroupStateMachine {
     found: (bucketId: number, key: Buffer, version: number) => void,
   ): number;
 
-  /** Group-level state (log time, buckets, sessions) for a durable note or a snapshot's head. */
+  /** Encodes the group-level state (log time, buckets, sessions) for a checkpoint or as snapshot metadata. */
   encodeHead(): Buffer;
   restoreHead(bytes: Buffer): void;
   /**
-   * Begins to install the state of another replica, which has this head: keeps the records of slots and buckets that are in both,
-   * until it is known whether they are equal. Returns the fingerprints of the kept records.
+   * Begins to install another replica's state from its snapshot metadata. Records of slots and buckets that both replicas have
+   * are kept until it is known whether they are equal. Returns the fingerprints of the kept records.
    */
   replaceState(head: Buffer): Fingerprints;
   /** Removes the records of a slot that will be replaced. */
   clearSlot(slot: number): void;
-  /** A bucket with records in fetched slots. The log here may open it only later. Commands do not see it before that. */
+  /**
+   * Installs a bucket that has records in fetched slots. The local log may open it only later, and commands do not see it until
+   * then.
+   */
   installBucket(bucket: BucketDescription): void;
-  /** Begins to read a slot for another replica. `heldSections`: the outline of the slot at that replica. */
+  /** Begins to read a slot for another replica. `heldSections` are that replica's fingerprints of the slot's sections. */
   streamSlot(slot: number, heldSections?: readonly number[]): SlotStream;
-  /** Begins an outline of a slot; undefined: the slot is too small to need one. */
+  /** Begins to compute the fingerprints of a slot's sections. Returns undefined if the slot is too small to need them. */
   outlineSlot(slot: number): SlotOutline | undefined;
   /** Installs a part of a slot (`slots/slot-stream.ts`). */
   installSlotPart(slot: number, reader: ByteReader): void;
@@ -313,7 +319,10 @@ export interface GroupStateMachine {
   installRecord(bucketId: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void;
   /** Commands on this slot are skipped up to `index`, because the slot already reflects them. */
   setSlotReflects(slot: number, index: number): void;
-  /** The last entry that the slot reflects, or any slot, when entries up to `appliedIndex` have been applied. */
+  /**
+   * Returns the index of the last entry that the slot reflects when entries up to `appliedIndex` have been applied.
+   * `reflectedThrough` returns the highest such index of any slot.
+   */
   reflectedIndexOf(slot: number, appliedIndex: number): number;
   reflectedThrough(appliedIndex: number): number;
   /**
@@ -322,15 +331,18 @@ export interface GroupStateMachine {
    */
   slotHistoryEncoder(): (slot: number) => Buffer;
   installSlotHistory(slot: number, bytes: Buffer): void;
-  /** The slot could not be fetched with a new state, because it has moved to another group since the head was taken. */
+  /**
+   * Gives up a slot that could not be fetched with a snapshot, because it has migrated to another group since the snapshot
+   * metadata was taken.
+   */
   leaveSlot(slot: number): void;
   /** Removes all keys of the group's slots, its buckets and sessions. */
   reset(): void;
   /** Stops using the node's engines: another replica of this group may use its slots there from now on. */
   release(): void;
   /**
-   * Begins a copy of some buckets, in the slots that the group owns and this node holds for it; `aheadMs`: log time minus cluster
-   * time; `follows`: with all changes from then on. The owner of the node's `RecordCopies` ends it.
+   * Begins a copy of some buckets, in the slots that the group owns and this node holds for it. `aheadMs` is log time minus
+   * cluster time. If `follows` is true, the copy includes all later changes. The owner of the node's `RecordCopies` ends it.
    */
   beginCopy(bucketIds: ReadonlySet<number>, aheadMs: number, follows: boolean): GroupCopy;
 }

@@ -1,15 +1,17 @@
 /**
- * What a command, or all commands of a script, have replaced so far. They change the store at once; when they cannot go on, the store gets
- * back what it had. It is kept for scripts and their transactions, and where records are damaged: elsewhere a command throws only before its first change.
+ * Records what a command, or all commands of a script, have overwritten so far. Commands change the store immediately; if they
+ * fail, the old records are restored. A list is kept for scripts and their transactions, and where records are damaged. Elsewhere
+ * a command throws only before its first change.
  *
- * Watchers see nothing of an undo: the list holds changes back until the outermost call has succeeded, and no script pays for publishing them.
+ * Watchers see nothing of an undo: the list holds changes back until the outermost call has succeeded, and no script is charged
+ * for publishing them.
  */
 import type { EngineRecord } from '../engine/types.js';
 import type { KeySpace } from './command.js';
 import type { Change } from './feed/change-history.js';
 import type { Spend } from './scripts/script-replies.js';
 
-/** A key space, which gets back a record; undefined: there was none. */
+/** A key space in which records can be restored. An undefined record means that the key did not exist. */
 interface Changed {
   putBack(key: Buffer, record: EngineRecord | undefined): void;
   publish(change: Change): void;
@@ -22,7 +24,7 @@ interface Replaced {
 }
 
 export class UndoList {
-  /** Called with the bytes that commands read and write: a script pays for them. */
+  /** Called with the bytes that commands read and write, to charge them to a script. */
   readonly spend: Spend;
   readonly #replaced: Replaced[] = [];
   /** The last change of each key, which is the only one that watchers get. Only one key space of a list has watchers. */
@@ -41,7 +43,7 @@ export class UndoList {
     this.#held.set(change.key.toString('latin1'), { keyspace, change });
   }
 
-  /** Takes over what a part of its work has replaced. */
+  /** Merges the list of a nested call into this one. */
   include(part: UndoList): void {
     for (const replaced of part.#replaced) this.#replaced.push(replaced);
     for (const { keyspace, change } of part.#held?.values() ?? []) this.hold(keyspace, change);
@@ -56,7 +58,7 @@ export class UndoList {
   }
 }
 
-/** For work that has no limit. */
+/** A `Spend` that charges nothing, for work that has no limit. */
 export const FREE: Spend = () => {};
 
 /** Returns the result of `run`. When it throws, the store is as it was before. Calls can be nested. */
@@ -69,7 +71,7 @@ export function allOrNothing<Result>(keyspace: KeySpace, spend: Spend, run: () =
     isDone = true;
     return result;
   } finally {
-    // What is put back must not enter a list.
+    // Restoring records must not itself be recorded in an undo list.
     keyspace.keepUndo?.(undefined);
     if (!isDone) undo.revert();
     else if (outer === undefined) undo.commit();

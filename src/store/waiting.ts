@@ -1,6 +1,6 @@
 /**
- * What a command that can wait says about its waiting. `execute` never waits: it replies nil when there is nothing, as in a transaction or
- * a script. The node of the client runs the command again when there is something (`server/waits`).
+ * Describes what a blocking command waits for. `execute` never blocks: it replies nil when there is nothing, as in a transaction
+ * or a script. The client's node runs the command again when there is something (`server/waits`).
  */
 import { parseScore } from './collections/scores.js';
 import type { CommandDefinition, KeySpace } from './command.js';
@@ -9,12 +9,12 @@ import { ErrorReply } from './reply.js';
 const NOT_A_TIMEOUT = ErrorReply.of('WRONG_ARGUMENTS', 'timeout is not a float or out of range');
 const NEGATIVE_TIMEOUT = ErrorReply.of('WRONG_ARGUMENTS', 'timeout is negative');
 
-/** What a command wants of one of its keys. */
+/** What a blocking command needs from one of its keys. */
 export interface Demand {
   readonly key: Buffer;
-  /** Demands on one key with the same line compete for the same elements, and have the same supply. */
+  /** Names the wait queue. Demands on one key with the same `line` compete for the same available elements. */
   readonly line: string;
-  /** The most elements that the command takes; 0: it only reads them. */
+  /** The maximum number of elements that the command removes, or 0 if it only reads them. */
   readonly appetite: number;
   /** The arguments of the same command for this key alone. */
   readonly args: readonly Buffer[];
@@ -23,10 +23,10 @@ export interface Demand {
 }
 
 export interface Waiting {
-  /** 0: there is no limit. */
+  /** 0 means no limit. */
   readonly timeoutMs: number;
   readonly demands: readonly Demand[];
-  /** A read with the same arguments that has to come first. It replies with the arguments to wait with. */
+  /** A read with the same arguments that must run first. Its reply contains the arguments to wait with. */
   readonly preparation?: CommandDefinition | undefined;
   /** The command that runs with the arguments of a demand once the client has waited. Default: the same one. */
   readonly woken?: CommandDefinition;
@@ -37,7 +37,7 @@ function parseTimeout(word: Buffer): number | ErrorReply {
   const seconds = parseScore(word);
   if (seconds === undefined) return NOT_A_TIMEOUT;
   const timeoutMs = Math.ceil(seconds * 1000);
-  // In Redis 7.0 a time-out that is too great becomes negative.
+  // In Redis 7.0 a timeout that is too large overflows and is reported as negative.
   return timeoutMs < 0 || timeoutMs >= 2 ** 63 ? NEGATIVE_TIMEOUT : Math.abs(timeoutMs);
 }
 
@@ -46,7 +46,7 @@ export function refusalOfTimeout(word: Buffer): ErrorReply | undefined {
   return timeoutMs instanceof ErrorReply ? timeoutMs : undefined;
 }
 
-/** Undefined: the time-out is not valid. */
+/** Returns undefined if the timeout is not valid. */
 export function waitingFor(timeout: Buffer, demands: readonly Demand[]): Waiting | undefined {
   const timeoutMs = parseTimeout(timeout);
   return timeoutMs instanceof ErrorReply ? undefined : { timeoutMs, demands };

@@ -19,7 +19,7 @@ import { commandById } from './registry.js';
 import { ErrorReply } from './reply.js';
 import { parseTransaction } from './transaction.js';
 
-/** A key, a field and a value. Each further argument counts as an element. */
+/** Arguments that are not counted: a key, a field and a value. Each further argument counts as an element. */
 const FREE_ARGUMENTS = 3;
 
 function countArguments(argumentCount: number): number {

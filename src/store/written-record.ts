@@ -9,7 +9,7 @@ import type { KeySpace } from './command.js';
 import { CLOSED_KEY_SPACE } from './key-space.js';
 import { commandById } from './registry.js';
 
-/** The command depends on the previous record. */
+/** Thrown when the command depends on the previous record. */
 class LooksBack extends Error {
   override readonly name = 'LooksBack';
 }
@@ -18,7 +18,10 @@ function looksBack(): never {
   throw new LooksBack();
 }
 
-/** The final value, as it is stored, that a command of the entry gives a key; undefined: there is none, or the entry alone does not determine it. */
+/**
+ * Returns the final stored value that the command at `position` in the entry writes to a key. Returns undefined if it writes
+ * none, or if the entry alone does not determine it.
+ */
 export function valueWrittenBy(
   payload: Buffer,
   position: number,

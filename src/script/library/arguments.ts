@@ -50,7 +50,7 @@ export function numberOf(
   return number;
 }
 
-/** A whole number, cut as a conversion of C does it. */
+/** Returns an integer argument, truncated as by a C cast. */
 export function integerOf(
   machine: Machine,
   args: readonly LuaValue[],

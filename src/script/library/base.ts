@@ -10,7 +10,7 @@ import { anyOf, fill, integerOf, numberOf, tableOf, textOf, wrongType } from './
 
 /** What scripts get in place of the memory in use, which differs between replicas. */
 const COLLECTED_KB = 64;
-/** For each byte of source. */
+/** The steps charged for compiling each byte of source. */
 const STEPS_TO_COMPILE = 64;
 
 export function addBase(machine: Machine): void {
@@ -77,7 +77,7 @@ export function addBase(machine: Machine): void {
       const called = anyOf(machine, args, 1);
       return machine.protect(
         () => [true, ...machine.values(machine.call(called, args.slice(1)))],
-        // As Redis does it: an error of a command is caught as its text.
+        // As in Redis, the error of a command is caught as its message text.
         (error) => [
           false,
           (error instanceof LuaTable ? machine.toText(error.get('err')) : undefined) ?? error,

@@ -1,10 +1,10 @@
-/** The `bit` library: operations on 32 bits, with results that have a sign. */
+/** The `bit` library: 32-bit operations with signed results. */
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import type { LuaFunction, LuaValue } from '../values.js';
 import { fill, numberOf } from './arguments.js';
 
-/** As the library converts numbers: rounded, halves to the even one, then cut to 32 bits. */
+/** Converts a number as the library does: rounds half to even, then truncates to 32 bits. */
 function toBits(value: number): number {
   const floor = Math.floor(value);
   const rest = value - floor;

@@ -1,6 +1,6 @@
 /** Numbers as bytes in strings, for the binary formats. */
 
-/** The lowest bytes of a whole number. */
+/** Encodes the lowest `size` bytes of an integer. */
 export function integerBytes(value: bigint | number, size: number, isLittle = false): string {
   if (size <= 4 && typeof value === 'number' && Number.isSafeInteger(value)) {
     let text = '';

@@ -91,7 +91,7 @@ function print(machine: Machine, args: readonly LuaValue[], position: number, di
   }
 }
 
-/** As processors convert: what does not fit becomes the lowest number. */
+/** Converts to a 64-bit integer as processors do: a value out of range becomes the lowest integer. */
 function toLong(value: number): bigint {
   const cut = Math.trunc(value);
   return Math.abs(cut) < 2 ** 63 ? BigInt(cut) : -(2n ** 63n);

@@ -44,7 +44,7 @@ export class JsonDecoder {
   readonly #text: string;
   readonly #maxDepth: number;
   #at = 0;
-  /** What an error says was expected where a token is invalid. */
+  /** What the error for an invalid token names as expected. */
   #expectation = 'value';
 
   constructor(machine: Machine, text: string, maxDepth: number) {
@@ -69,7 +69,7 @@ export class JsonDecoder {
     return found;
   }
 
-  /** The next character that is no space. */
+  /** Skips whitespace and returns the next character, without consuming it. */
   #next(): string {
     if (this.#text.charCodeAt(this.#at) <= 0x20) this.#match(SPACE);
     return this.#text[this.#at] ?? '';

@@ -5,7 +5,7 @@ import type { LuaTable } from '../table.js';
 import { LuaPointer, type LuaValue, typeName } from '../values.js';
 import { ByteReplacer } from './string-builder.js';
 
-/** What scripts can choose. Each script begins with the defaults. */
+/** The settings that scripts can change. Each script begins with the defaults. */
 export interface JsonSettings {
   sparseAsObject: boolean;
   sparseRatio: number;
@@ -13,7 +13,7 @@ export interface JsonSettings {
   encodeDepth: number;
   decodeDepth: number;
   precision: number;
-  /** Numbers that JSON lacks: refused, written as they are, or as null. */
+  /** How NaN and infinities, which JSON lacks, are encoded: rejected, written as they are, or written as null. */
   invalidNumbers: 'refused' | 'written' | 'null';
 }
 
@@ -107,7 +107,7 @@ export class JsonEncoder {
     return parts.join(',');
   }
 
-  /** -1: not an array. */
+  /** Returns the length of the table as an array, or -1 if it is not an array. */
   #arrayLength(table: LuaTable): number {
     let largest = 0;
     let count = 0;

@@ -24,7 +24,7 @@ export function createJson(machine: Machine, settings: JsonSettings, level: numb
   const oneArgument = (count: number): void => {
     if (count !== 1) throw machine.argumentError(1, 'expected 1 argument');
   };
-  /** Reads or sets a number among the settings. */
+  /** Creates the function that gets or sets a numeric setting. */
   const option = (name: 'encodeDepth' | 'decodeDepth' | 'precision', most: number): LuaFunction => {
     return (...args) => {
       if (args[0] !== undefined) {

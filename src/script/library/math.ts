@@ -1,6 +1,6 @@
 /**
- * The `math` library. Where JavaScript leaves the last digit of a result open, a counted run takes it from `exact-math.ts`, so that
- * all replicas agree. A timed run happens once, and uses the much faster functions of `Math`.
+ * The `math` library. Where JavaScript does not specify the last digit of a result, a counted run takes it from `exact-math.ts`,
+ * so that all replicas agree. A timed run happens once, and uses the much faster functions of `Math`.
  */
 import * as exact from '../exact-math.js';
 import type { Machine } from '../machine.js';
@@ -8,14 +8,14 @@ import { LuaTable } from '../table.js';
 import { type LuaFunction, NOTHING } from '../values.js';
 import { fill, integerOf, numberOf } from './arguments.js';
 
-/** What a function of `exact-math.ts` costs. */
+/** The steps charged for a function of `exact-math.ts`. */
 const EXACT_STEPS = 2_000;
 const LARGEST_RANDOM = 2 ** 31 - 1;
-/** Of `drand48`, whose numbers Redis gives. */
+/** The constants of `drand48`, the generator that Redis uses. */
 const MULTIPLIER = 0x5deece66dn;
 const INCREMENT = 0xbn;
 
-/** The random numbers of a script: they follow from its seed. */
+/** The random number generator of a script, which is determined by its seed. */
 export class RandomNumbers {
   #state = 0n;
 

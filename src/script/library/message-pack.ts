@@ -7,14 +7,14 @@ import { floatBytes, integerBytes, readFloat, readInteger } from './bytes.js';
 
 /** Deeper tables are packed as nil, as in the library. */
 const MAX_DEPTH = 16;
-/** What unpacking one table inside another takes of the stack. */
+/** The stack words charged for each level of nesting while unpacking. */
 const WORDS_OF_LEVEL = 60;
 
 const STEPS_OF_VALUE = 40;
 
 const byte = (value: number): string => String.fromCharCode(value);
 
-/** The header of something that has a length: its type, which depends on how many bytes the length takes. */
+/** Encodes the header of a string, array or map. Its type byte depends on how many bytes the length takes. */
 function header(
   length: number,
   short: number,
@@ -180,7 +180,10 @@ class Unpacker {
 }
 
 export function addMessagePack(machine: Machine): void {
-  /** `limit` 0: everything. Otherwise the first result is where to go on, or -1 at the end. */
+  /**
+   * Unpacks up to `limit` values, or all if it is 0. With a limit, the first result is the offset at which to continue, or -1 at
+   * the end.
+   */
   const unpack = (text: string, limit: number, offset: number): LuaResult => {
     if (offset < 0 || limit < 0)
       throw machine.error(`Invalid request to unpack with offset of ${offset} and limit of ${text.length}.`);

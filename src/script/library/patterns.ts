@@ -1,11 +1,14 @@
-/** Patterns of Lua 5.1: `%a+`, `(.-)`, `%b()`, `%f[%w]`. Each character that is looked at counts, since a search can take very long. */
+/**
+ * Patterns of Lua 5.1: `%a+`, `(.-)`, `%b()`, `%f[%w]`. Each character that is examined is metered, since a search can take very
+ * long.
+ */
 import type { Machine } from '../machine.js';
 import type { LuaValue } from '../values.js';
 
 const MAX_CAPTURES = 32;
-/** Nested parts that are tried one inside the other. */
+/** The maximum recursion depth of the matcher. */
 const MAX_DEPTH = 200;
-/** Characters looked at for one step. */
+/** The number of examined characters that cost one step. */
 const LOOKS_PER_STEP = 4;
 
 const OPEN = -1;
@@ -65,7 +68,7 @@ export class Matcher {
     this.#end = zero === -1 ? pattern.length : zero;
   }
 
-  /** Tries the pattern, from an offset in it, at one position: the end of the match, or -1. */
+  /** Matches the pattern, starting at `patternStart`, at one position of the text. Returns the end of the match, or -1. */
   match(position: number, patternStart: number): number {
     this.#captures = [];
     this.#depth = 0;
@@ -117,7 +120,7 @@ export class Matcher {
     return at + 1;
   }
 
-  /** `last`: the position of the closing bracket. */
+  /** Returns whether the character is in the set `[...]`. `last` is the position of the closing bracket. */
   #isInSet(character: number, start: number, last: number): boolean {
     const pattern = this.#pattern;
     let at = start + 1;
@@ -161,7 +164,7 @@ export class Matcher {
     let p = patternStart;
     while (p < this.#end) {
       const one = pattern.charCodeAt(p);
-      // These items can match without a look at any character.
+      // These items can match without examining any character, so they are metered here.
       if (one === PARENTHESIS || one === DOLLAR || one === PERCENT) this.#machine.work(4);
       if (one === PARENTHESIS) {
         const isPosition = pattern.charCodeAt(p + 1) === CLOSING_PARENTHESIS;
@@ -267,7 +270,7 @@ export class Matcher {
     return NO_MATCH;
   }
 
-  /** `%1`: the same text as the first capture. */
+  /** Matches a back reference such as `%1`: the same text as that capture. */
   #repeated(s: number, digit: number): number {
     const capture = this.#captures[digit - 49];
     if (capture === undefined || capture.length === OPEN) throw this.#machine.error('invalid capture index');

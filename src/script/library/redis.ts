@@ -15,24 +15,24 @@ export interface HostCommand {
 
 /** The commands that a script can call. */
 export interface ScriptHost {
-  /** Carries out a command; an error is a table with the field `err`. */
+  /** Executes a command. An error is returned as a table with the field `err`. */
   call(command: HostCommand, protocol: 2 | 3): LuaValue;
-  /** May the script's user run it? Undefined: there is no such command. */
+  /** Returns whether the script's user may run the command, or undefined if there is no such command. */
   allows(command: HostCommand): boolean | undefined;
 }
 
-/** The script that runs. */
+/** The state of the running script. */
 export interface Present {
   host: ScriptHost | undefined;
-  /** Decides how replies look to the script. */
+  /** The RESP version, which decides how replies look to the script. */
   protocol: 2 | 3;
 }
 
-/** So that a number comes back as it was; whole ones have no exponent. */
+/** Enough digits for a number to round-trip, and for integers to have no exponent. */
 const DIGITS_OF_ARGUMENTS = 17;
 const LEVELS = ['LOG_DEBUG', 'LOG_VERBOSE', 'LOG_NOTICE', 'LOG_WARNING'];
 const REPLICATION = { REPL_NONE: 0, REPL_AOF: 1, REPL_SLAVE: 2, REPL_REPLICA: 2, REPL_ALL: 3 };
-/** For a command, besides its bytes. */
+/** The steps charged for a command, in addition to those for its bytes. */
 const STEPS_OF_CALL = 80;
 
 function errorTable(message: string): LuaTable {
@@ -40,7 +40,7 @@ function errorTable(message: string): LuaTable {
 }
 
 export function addRedis(machine: Machine, present: Present): void {
-  /** Returns the text of an error when the values are no command. */
+  /** Converts the values to a command. Returns an error message if they are not a valid one. */
   const toCommand = (values: readonly LuaValue[]): HostCommand | string => {
     let name: string | undefined;
     const args: Buffer[] = [];
@@ -125,7 +125,7 @@ export function addRedis(machine: Machine, present: Present): void {
   machine.globals.set('redis', redis.lock());
 }
 
-/** An error begins with its code; a text of one word gets the general one. */
+/** An error must begin with its code, so a single-word message gets the generic `ERR`. */
 function errorText(text: string): string {
   const message = text.startsWith('-') ? text.slice(1) : text;
   return message.includes(' ') ? message : `ERR ${message}`;

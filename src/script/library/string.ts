@@ -9,13 +9,13 @@ import { format } from './format.js';
 import { Matcher } from './patterns.js';
 import { ByteReplacer } from './string-builder.js';
 
-/** `find` searches for a pattern without these characters as plain text. */
+/** `find` treats a pattern that has none of these characters as plain text. */
 const SPECIAL = /[\^$*+?.([%-]/;
 const SPECIAL_AT_LEVEL_1 = /[\^$*+?.()[\]%-]/;
 const TO_LOWER = new ByteReplacer(/[A-Z]/, (letter) => letter.toLowerCase());
 const TO_UPPER = new ByteReplacer(/[a-z]/, (letter) => letter.toUpperCase());
 
-/** A position that may count from the end. */
+/** Resolves a negative position, which counts from the end. */
 function fromStart(position: number, length: number): number {
   const absolute = position < 0 ? position + length + 1 : position;
   return Math.max(0, absolute);

@@ -1,4 +1,4 @@
-/** The `struct` library: numbers and strings in the binary layout that a format tells, such as `>I2s`. */
+/** The `struct` library: numbers and strings in the binary layout that a format string describes, such as `>I2s`. */
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import type { LuaResult, LuaValue } from '../values.js';
@@ -23,7 +23,7 @@ const SIZES: Readonly<Record<string, number>> = {
 interface Item {
   readonly letter: string;
   readonly size: number;
-  /** Bytes to leave out before it. */
+  /** The number of padding bytes before the item. */
   readonly padding: number;
   readonly isLittle: boolean;
 }

@@ -1,4 +1,7 @@
-/** The `table` library. Sorting takes the steps of the reference implementation, so that elements which count as equal end up in its order. */
+/**
+ * The `table` library. Sorting follows the algorithm of the reference implementation, so that elements which compare as equal end
+ * up in the same order.
+ */
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import { first, isTruthy, type LuaValue, NOTHING } from '../values.js';
@@ -135,7 +138,7 @@ class Sorting {
     this.#set(right, value);
   }
 
-  /** Quicksort around the median of three; the smaller part is sorted by recursion, the larger one in the next round. */
+  /** Quicksort around the median of three; the smaller part is sorted by recursion, the larger one in the next iteration. */
   sort(from: number, to: number): void {
     let [low, high] = [from, to];
     while (low < high) {

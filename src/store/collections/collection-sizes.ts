@@ -84,7 +84,7 @@ export class CollectionSizes {
   }
 }
 
-/** A command with an invalid number fails without any work. */
+/** Returns 0 for an invalid number, because such a command fails without doing any work. */
 function parseNumber(text: Buffer): number {
   return clampToSafe(parseInteger(text) ?? 0);
 }

@@ -1,17 +1,20 @@
 /**
- * A hash, list, set, sorted set or stream as one command sees it. The commands of a type use it through a class that knows what the records
+ * A hash, list, set, sorted set or stream as one command sees it. The commands of a type use it through a class that knows what
+ * the records
  * of that type mean (`hash.ts`, `member-set.ts`):
  *
- *   const set = openCollection(keyspace, key, 'set')   the present one, or a new one
+ *   const set = openCollection(keyspace, key, 'set')   the existing one, or a new one
  *   const members = set.section(1)                     its records of one kind, in order
  *   if (members.put(name, value)) set.count++          the command sees each change at once
- *   set.save()                                         last: writes the head, so that the key gets a new version
+ *   set.save()                                         last: writes the metadata, so that the key gets a new version
  *
- * A collection begins inline (`inline-records.ts`), and *spills* into records of their own when it outgrows that form or a field gets an
+ * A collection begins inline (`inline-records.ts`), and *spills* into one record per element when it outgrows that form or a field
+ * gets an
  * expiry. As in Redis, it does not go back when it shrinks, so a size near the limit costs nothing. Streams are never inline.
  *
- * Invariant: a command that has changed records saves the collection, also when it is empty: then its key is removed, unless it is a
- * stream. The groups of a stream change without its head (`stream-group.ts`).
+ * Invariant: a command that has changed records saves the collection, also when it is empty: then its key is removed, unless it
+ * is a
+ * stream. The consumer groups of a stream change without a write of its metadata (`stream-group.ts`).
  */
 
 import { SPREAD } from '../../base/key-places.js';
@@ -39,12 +42,12 @@ const MIN_BATCH = 64;
 const NO_DETAILS = Buffer.alloc(0);
 const NO_RECORDS = Buffer.alloc(0);
 
-/** Refuses members or fields that are too long, before a command has changed anything. */
+/** Rejects members or fields that are too long, before a command has changed anything. */
 export function refusalOfNames(members: readonly Buffer[]): ErrorReply | undefined {
   return members.some(({ length }) => length > LIMITS.maxKeyBytes) ? NAME_TOO_LONG.reply : undefined;
 }
 
-/** Undefined: there is no such key. Throws `Refusal` when it has a value of another type. */
+/** Returns undefined if the key does not exist. Throws `Refusal` if it holds a value of another type. */
 export function findCollection(
   keyspace: KeySpace,
   key: Buffer,
@@ -57,12 +60,12 @@ export function findCollection(
   return new Collection(keyspace, key, head, record.expiresAtMs);
 }
 
-/** The present collection under a key, or a new one. */
+/** Returns the existing collection under a key, or a new one. */
 export function openCollection(keyspace: KeySpace, key: Buffer, type: CollectionType): Collection {
   return findCollection(keyspace, key, type) ?? newCollection(keyspace, key, type);
 }
 
-/** A new collection in place of whatever the key has. */
+/** Removes whatever the key holds and returns a new collection. */
 export function replaceCollection(keyspace: KeySpace, key: Buffer, type: CollectionType): Collection {
   keyspace.remove(key);
   return newCollection(keyspace, key, type);
@@ -86,12 +89,12 @@ function elementsIn(keyspace: KeySpace): Elements {
 
 export class Collection {
   readonly type: CollectionType;
-  /** Names the elements. It is undefined while they are inline. */
+  /** The id in the keys of the element records. It is undefined while the elements are inline. */
   id: CollectionId | undefined;
   inline: InlineRecords | undefined;
-  /** As clients count the elements. */
+  /** The number of elements, as clients see it. */
   count: number;
-  /** An inline collection has no details. */
+  /** Type-specific metadata. An inline collection has none. */
   details: Buffer;
   expiresAtMs: number;
   readonly elements: Elements;
@@ -116,7 +119,7 @@ export class Collection {
     this.inline = head.id === undefined ? new InlineRecords(head.type, head.records) : undefined;
   }
 
-  /** The records of one kind; `number`: 1 to 254. */
+  /** Returns a section: the records of one kind. `number` is from 1 to 254. */
   section(number: number): Section {
     return new Section(this, number);
   }
@@ -132,7 +135,7 @@ export class Collection {
     return id;
   }
 
-  /** Notes to which key the elements belong, because some of them expire by themselves. */
+  /** Writes the owner record, which leads from elements that expire on their own back to the collection's key. */
   noteOwner(): void {
     const name = ownerKey(this.slot, this.spill());
     if (!this.elements.has(name)) this.elements.write(name, this.#key, 0);

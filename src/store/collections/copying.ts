@@ -1,4 +1,7 @@
-/** COPY of a collection: each element is copied, in one entry of the log, so at level 1, which cannot announce long work, their number has a low limit. */
+/**
+ * COPY of a collection. All elements are copied in one log entry, so level 1, which cannot announce long-running work, has a low
+ * limit on their number.
+ */
 
 import { SPREAD } from '../../base/key-places.js';
 import { rangeOf } from '../../base/key-range.js';
@@ -15,7 +18,7 @@ const TOO_MANY = ErrorReply.of(
   `COPY copies up to ${LIMITS.maxCopiedElements} elements of a collection`,
 );
 
-/** Returns the stored value for the new key, which is in the same slot and has nothing. */
+/** Copies the elements and returns the value to store under the new key, which must be empty and in the same slot. */
 export function copyElements(
   keyspace: KeySpace,
   head: CollectionHead,

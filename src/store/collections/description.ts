@@ -1,4 +1,4 @@
-/** What OBJECT ENCODING and MEMORY USAGE tell about a collection. Both look at a few elements alone. */
+/** What OBJECT ENCODING and MEMORY USAGE report for a collection. Both read only a few elements. */
 import { SPREAD } from '../../base/key-places.js';
 import { rangeOf } from '../../base/key-range.js';
 import { parseInteger } from '../arguments.js';
@@ -10,7 +10,7 @@ import { InlineRecords } from './inline-records.js';
 import { memberIn } from './members.js';
 import type { AnyHead } from './stored-value.js';
 
-/** Elements whose sizes stand for those of all. */
+/** The number of elements that are sampled to estimate the size. */
 const SAMPLES = 5;
 
 interface Element {
@@ -65,7 +65,7 @@ export function encodingOfCollection(
   return isCompact ? 'listpack' : 'hashtable';
 }
 
-/** About how many bytes the elements have. */
+/** Estimates the total size of the elements, in bytes. */
 export function sizeOfCollection(keyspace: KeySpace, key: Buffer, head: AnyHead): number {
   if (head.id === undefined) return head.records.length;
   const samples = firstElements(keyspace, key, head, SAMPLES);

@@ -1,21 +1,21 @@
 /**
- * The keys of elements that are not inline. These are records of a hidden bucket beside that of their collection:
+ * The keys of elements that are not inline. These are records in a hidden bucket that accompanies the bucket of their collection:
  *
  *   slot u16 | id of the collection, 10 bytes | section u8 | name
  *
- * A section is one kind of records of a collection, and its names are in the order of their bytes. The sections of each type are in its
- * file; section 0 is for all.
+ * A section holds one kind of a collection's records, sorted by the bytes of their names. Each type's file lists its sections;
+ * section 0 is common to all types.
  *
- *   owner     section 0 without a name: the key of the collection, where elements expire by themselves
- *   left over id 0, section 0, with the id of a removed collection as its name: it still has elements, which are invisible.
- *             With a section and a name behind the id, a range of elements is removed: from there to the section and name in the value
+ *   owner     section 0 without a name: holds the key of a collection whose elements expire on their own
+ *   left over a removal marker: id 0, section 0, named by the id of a removed collection that still has (invisible) elements.
+ *             If a section and a name follow the id, it marks a range of elements: from there to the section and name in the value
  *
- * No name or value has the slot, because a restore may put the records into another one.
+ * No name or value contains the slot, because a restore may put the records into another one.
  *
- * An id is the version of the command that has created the collection, and a number among those that the same command has created. The
- * pieces of a string (`pieces/pieced-string.ts`) have an id whose highest bit is set, which no version reaches. A restored
- * collection has a random id with the next bit set. From level 2 on, a command sets the third bit, which clusters the elements on disk
- * (`base/key-places.ts`).
+ * An id is the version of the command that has created the collection, and a number among those that the same command has
+ * created. The chunks of a large string (`pieces/pieced-string.ts`) have an id whose highest bit is set, which no version
+ * reaches. A restored collection has a random id with the next bit set. From level 2 on, a command sets the third bit, which
+ * clusters the elements on disk (`base/key-places.ts`).
  */
 import { CLUSTERED_ID } from '../../base/key-places.js';
 import { type KeyRange, rangeOf } from '../../base/key-range.js';
@@ -36,8 +36,8 @@ const LEFT_OVER: CollectionId = Buffer.alloc(ID_BYTES);
 const NUMBERS_PER_SLOT = 1024;
 
 /**
- * `number`: of the collection among those that the command has created. Groups assign the same versions at the same time, and a restore may
- * put their collections into one slot. So each slot begins to count at a number of its own.
+ * `number` counts the collections that the command has created. Different groups assign the same versions, and a restore may put
+ * their collections into one slot, so each slot starts counting at a different offset.
  */
 export function newCollectionId(version: number, slot: number, number: number): CollectionId {
   const id = Buffer.allocUnsafe(ID_BYTES);
@@ -47,7 +47,7 @@ export function newCollectionId(version: number, slot: number, number: number): 
   return id;
 }
 
-/** Returns a new id with the mark that gives neighbouring elements adjacent tokens. */
+/** Returns a copy of the id with the flag that gives neighbouring elements adjacent key hashes. */
 export function toClusteredId(id: CollectionId): CollectionId {
   const clustered = sliceBytes(id);
   clustered[0]! |= CLUSTERED_ID;
@@ -56,7 +56,7 @@ export function toClusteredId(id: CollectionId): CollectionId {
 
 const OF_PIECES = 0x80;
 
-/** Returns the id that the pieces of a string get in place of this one. */
+/** Returns the id with the flag that marks the chunks of a large string. */
 export function asIdOfPieces(id: CollectionId): CollectionId {
   return Buffer.concat([Buffer.from([id[0]! | OF_PIECES]), id.subarray(1)]);
 }
@@ -68,7 +68,7 @@ export function toRestoredId(random: Buffer): CollectionId {
   return Buffer.concat([Buffer.of(RESTORED | (random[0]! % RESTORED)), random.subarray(1, ID_BYTES)]);
 }
 
-/** Returns whether this is the key of a piece of a string, or of the note about such pieces. */
+/** Returns whether this is the key of a chunk of a large string, or of the removal marker for such chunks. */
 export function concernsPieces(elementKey: Buffer): boolean {
   return (elementKey[isLeftOverKey(elementKey) ? NAME_AT : ID_AT] ?? 0) >= OF_PIECES;
 }
@@ -81,12 +81,12 @@ function beginKey(slot: number, id: CollectionId, length: number): Buffer {
   return key;
 }
 
-/** The beginning of all keys of a collection. */
+/** Returns the key prefix of all elements of a collection. */
 export function collectionPrefix(slot: number, id: CollectionId): Buffer {
   return beginKey(slot, id, SECTION_AT);
 }
 
-/** The beginning of all keys of a section; `section`: 0 to 254. */
+/** Returns the key prefix of a section. `section` is from 0 to 254. */
 export function sectionPrefix(slot: number, id: CollectionId, section: number): Buffer {
   const prefix = beginKey(slot, id, NAME_AT);
   prefix[SECTION_AT] = section;
@@ -97,7 +97,7 @@ export function ownerKey(slot: number, id: CollectionId): Buffer {
   return sectionPrefix(slot, id, FOR_ALL);
 }
 
-/** The note about removed elements; `from`: the prefix of a collection, or the first key of a range. */
+/** Returns the key of a removal marker. `from` is the prefix of a collection, or the first key of a range. */
 export function leftOverKey(from: Buffer): Buffer {
   return Buffer.concat([from.subarray(0, ID_AT), LEFT_OVER, Buffer.of(FOR_ALL), from.subarray(ID_AT)]);
 }
@@ -111,12 +111,12 @@ export function isLeftOverKey(elementKey: Buffer): boolean {
   return true;
 }
 
-/** The value of a note about the range that ends before this key. */
+/** Returns the value of a removal marker for a range that ends before the key `to`. */
 export function leftOverEnd(to: Buffer): Buffer {
   return to.subarray(SECTION_AT);
 }
 
-/** The removed elements that a note names; undefined: the record is an element. */
+/** Returns the key range that a removal marker covers, or undefined if the record is an element. */
 export function leftOverIn(elementKey: Buffer, value: Buffer): KeyRange | undefined {
   if (!isLeftOverKey(elementKey)) return undefined;
   const from = Buffer.concat([elementKey.subarray(0, ID_AT), elementKey.subarray(NAME_AT)]);

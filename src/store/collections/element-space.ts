@@ -1,13 +1,15 @@
 /**
- * The elements of all collections of one bucket, in the slots of one group: records of a hidden bucket, which are replicated, moved, repaired
+ * The elements of all collections of one bucket, in the slots of one group: records of a hidden bucket, which are replicated,
+ * moved, repaired
  * and copied as all records are. Its keys are in order (`engine/key-order/element-order.ts`).
  *
- * A collection that is removed or replaced loses its head alone. A few elements go with it; more are *left over*, and the leader has them
- * removed in slices, as if they had expired. The same happens to a large range that a collection discards, as a trimmed stream does.
+ * Removing or replacing a collection deletes its metadata record. If it has few elements, they are deleted with it; otherwise
+ * they are *left over* under a removal marker, and the leader deletes them in batches, as if they had expired. The same happens
+ * to a large range that a collection discards, as a trimmed stream does.
  *
  * Invariants:
- * - elements whose head is gone are invisible, because no other collection gets their id;
- * - a replica without this bucket, and one where it is empty, are the same.
+ * - elements whose metadata record is gone are invisible, because no other collection gets their id;
+ * - a replica without this bucket is equivalent to one where it is empty.
  */
 
 import { invariant } from '../../base/errors.js';
@@ -41,21 +43,21 @@ import { headIn, piecesIn, storedHead } from './stored-value.js';
 
 /** From this level on the elements of a new collection are clustered. */
 const CLUSTERED_LEVEL = 2;
-/** Elements that are removed with their collection. */
+/** Up to this many elements are deleted immediately with their collection. */
 const FEW = 16;
-/** Elements of a discarded range that are removed at once. */
+/** A discarded range of up to this many elements is deleted immediately. */
 const FEW_OF_RANGE = 256;
-/** Removed collections that one search reports besides those that it finds. */
+/** The number of remembered removal markers that one `findExpired` call reports, besides the expired keys that it finds. */
 const LEFT_OVERS_AT_ONCE = 8;
-/** Removed collections that a replica remembers; others are found like expired keys. */
+/** The maximum number of removal markers that a replica remembers. Others are found like expired keys. */
 const MOST_LEFT_OVERS = 10_000;
 
 export class ElementSpace extends BucketKeySpace implements Elements, ElementMemory {
   readonly #owner: BucketKeySpace;
-  /** Keys and versions of the notes about removed collections that this replica has met. */
+  /** The keys and versions of the removal markers that this replica has seen. */
   readonly #leftOver = new Map<string, { readonly key: Buffer; readonly version: number }>();
   readonly garbage: Garbage;
-  /** Collections that the present command has created. */
+  /** The number of collections that the current command has created. */
   #created = { version: 0, count: 0 };
   readonly joined = new JoinedStrings();
   readonly listIndex: ListIndex | undefined;
@@ -77,7 +79,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     return this.#owner.level >= CLUSTERED_LEVEL ? toClusteredId(id) : id;
   }
 
-  // Single elements. Expired ones are returned as well: their type knows what has to follow.
+  // Single elements. Expired ones are returned too: the collection type decides how to handle them.
 
   read(key: Buffer): EngineRecord | undefined {
     const record = this.engine.get(this.places.tokenOf(key), key);
@@ -125,7 +127,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     return true;
   }
 
-  // Their order
+  // Key order
 
   /** Throws `RecordDamaged` when elements of the slot may be missing. */
   #ranksIn(slot: number): KeyRanks {
@@ -161,7 +163,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     });
   }
 
-  /** The head of a collection is under another key now. */
+  /** Updates the owner record, if there is one, after a collection was renamed. */
   renamed(slot: number, id: CollectionId, newKey: Buffer): void {
     const name = ownerKey(slot, id);
     if (this.has(name)) this.write(name, newKey, 0);
@@ -176,7 +178,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     return keys;
   }
 
-  /** The value under a key of the owner is about to go. */
+  /** Removes the elements or chunks of a stored value that is about to be removed from the owner bucket. */
   leave(slot: number, stored: Buffer): void {
     const pieces = piecesIn(stored);
     if (pieces !== undefined) new PiecedString(this, slot, pieces).erase();
@@ -200,7 +202,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     );
   }
 
-  /** An empty `end`: all keys that begin with `from`. */
+  /** Writes a removal marker. An empty `end` covers all keys that begin with `from`. */
   #leaveOver(from: Buffer, end: Buffer): void {
     const key = leftOverKey(from);
     this.write(key, end, Math.max(1, this.nowMs));
@@ -211,7 +213,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     if (this.#leftOver.size < MOST_LEFT_OVERS) this.#leftOver.set(key.toString('latin1'), { key, version });
   }
 
-  /** Removes more of what is left over, or an element that has expired. */
+  /** Deletes the next batch of elements under a removal marker, or an element that has expired. */
   override removeExpired(key: Buffer, version: number): boolean {
     const token = this.places.tokenOf(key);
     const slot = slotOfToken(token);
@@ -229,7 +231,7 @@ export class ElementSpace extends BucketKeySpace implements Elements, ElementMem
     return false;
   }
 
-  /** Removes an element that has expired, and the collection with its last one. */
+  /** Removes an expired element, and the collection too if that was its last element. */
   #expire(slot: number, key: Buffer): boolean {
     this.#owner.prepare(this.version, this.nowMs, this.nowMs, false);
     this.#owner.commandId = quoinExpire.id;

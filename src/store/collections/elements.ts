@@ -8,26 +8,26 @@ import type { ListIndex } from './list-index.js';
 /** The records of all collections of a bucket, by key (`element-keys.ts`). */
 export interface Elements {
   readonly joined: JoinedStrings;
-  /** Only a trial has one. */
+  /** Set only in a trial run, such as that of a script. */
   readonly listIndex: ListIndex | undefined;
-  /** Does the present command pay for what it reads, as a script does? */
+  /** Whether the current command is charged for what it reads, as in a script. */
   readonly isMetered: boolean;
   newId(slot: number): CollectionId;
   read(key: Buffer): EngineRecord | undefined;
   has(key: Buffer): boolean;
   write(key: Buffer, value: Buffer, expiresAtMs: number): void;
-  /** False: there was none. */
+  /** Returns whether the element existed. */
   erase(key: Buffer): boolean;
   /**
-   * Removes the keys from `from` to before `to`, of which there are `count`. Many are removed later, in slices: the caller must not look at that
-   * range or write to it again.
+   * Removes the `count` keys from `from` up to, but excluding, `to`. A large range is deleted later, in batches, so the caller
+   * must not read or write that range again.
    */
   discardRange(slot: number, from: Buffer, to: Buffer, count: number): void;
-  /** Removes all elements of the collection with this stored metadata. Many are removed later, in slices. */
+  /** Removes all elements of the collection with this stored metadata. If there are many, they are deleted later, in batches. */
   leave(slot: number, stored: Buffer): void;
-  /** The ranges of a collection that `discardRange` has not emptied yet, in the order of their beginnings. */
+  /** Returns the ranges of a collection that were passed to `discardRange` and are not deleted yet, sorted by their start. */
   discardedRanges(slot: number, id: CollectionId): KeyRange[];
-  /** Has an element with this expiry expired? Elements are there until they are erased. */
+  /** Returns whether an element with this expiry has expired. Expired elements stay stored until they are erased. */
   isExpiredAt(expiresAtMs: number): boolean;
   /** Runs work that writes many new elements. It has the same result as without a batch, and is faster. */
   batch<Result>(work: () => Result): Result;

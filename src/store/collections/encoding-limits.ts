@@ -1,9 +1,11 @@
 /**
- * Redis's settings for its compact forms of collections (`hash-max-listpack-entries` and others). Quoin stores all sizes in the same way, so they
- * decide only what clients can see of those forms: the answer of OBJECT ENCODING, and how much an approximate trim of a stream removes.
+ * Redis's settings for its compact forms of collections (`hash-max-listpack-entries` and others). Quoin stores all sizes in the
+ * same way, so they
+ * decide only what clients can see of those forms: the reply to OBJECT ENCODING, and how much an approximate trim of a stream
+ * removes.
  *
- * They belong to the node that a client is connected to. So that all replicas do the same, a command gets changed limits among its arguments
- * (`CommandDefinition.withLimits`).
+ * They belong to the node that a client is connected to. So that all replicas behave the same, limits that differ from the
+ * defaults are passed to a command as an argument (`CommandDefinition.withLimits`).
  */
 
 /** Redis's defaults. */
@@ -13,7 +15,7 @@ export const DEFAULT_LIMITS = {
   setIntegers: 512,
   sortedSetMembers: 128,
   sortedSetBytes: 64,
-  /** 0: any number. */
+  /** 0 means no limit. */
   streamBlockEntries: 100,
 };
 
@@ -21,7 +23,7 @@ export type EncodingLimits = Readonly<typeof DEFAULT_LIMITS>;
 
 const NAMES = Object.keys(DEFAULT_LIMITS) as (keyof EncodingLimits)[];
 
-/** The limits as an argument: numbers with commas between them, in the order above. */
+/** Encodes the limits as a command argument: comma-separated numbers in the order of `DEFAULT_LIMITS`. */
 export function limitsWord(limits: EncodingLimits): Buffer {
   return Buffer.from(NAMES.map((name) => limits[name]).join(), 'latin1');
 }

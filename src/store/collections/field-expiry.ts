@@ -3,7 +3,7 @@
  *
  *   HEXPIRE key time [NX|XX|GT|LT] FIELDS count field...     HTTL key FIELDS count field...
  *
- * The answer has a number for each field: -2 there is no such field.
+ * The reply has a number for each field, which is -2 if the field does not exist.
  */
 import { HIGHEST_LEVEL } from '../../base/levels.js';
 import { isWord, parseInteger } from '../arguments.js';
@@ -15,11 +15,11 @@ import { ErrorReply, type Reply } from '../reply.js';
 import { Hash } from './hash.js';
 
 const NO_FIELD = -2;
-/** The answers to HEXPIRE. */
+/** The per-field replies of HEXPIRE. */
 const UNCHANGED = 0;
 const CHANGED = 1;
 const REMOVED = 2;
-/** To HTTL and HPERSIST. */
+/** The reply of HTTL and HPERSIST for a field without an expiry. */
 const NO_EXPIRY = -1;
 
 const NO_FIELDS = ErrorReply.of(
@@ -33,7 +33,7 @@ const OTHER_COUNT = ErrorReply.of(
 );
 const NEGATIVE = ErrorReply.of('WRONG_ARGUMENTS', 'invalid expire time, must be >= 0');
 
-/** The fields behind `FIELDS count`, which begins at a position. */
+/** Parses `FIELDS count field...`, which begins at argument `at`. */
 export function parseFields(
   args: readonly Buffer[],
   at: number,
@@ -126,7 +126,7 @@ export function toSeconds(milliseconds: number): number {
   return Math.ceil(milliseconds / 1000);
 }
 
-/** What the commands that tell an expiry share. `shown`: the answer for a time in milliseconds. */
+/** The shared part of the commands that report an expiry. `shown` converts the expiry time, in milliseconds, to the reply. */
 export function fieldTimeCommand(
   shown: (expiresAtMs: number, nowMs: number) => number,
 ): Required<Pick<CommandDefinition, 'validate' | 'execute'>> {

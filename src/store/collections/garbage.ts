@@ -14,15 +14,15 @@ import type { Engine, EngineRecord, KeyRanks } from '../../engine/types.js';
 import type { GarbageSlice } from '../retention.js';
 import { concernsPieces, ID_BYTES, leftOverIn, leftOverKey, NAME_AT } from './element-keys.js';
 
-/** Elements that one command of the log deletes: some milliseconds of work. */
+/** The number of elements that one log command deletes: a few milliseconds of work. */
 export const SLICE = 1000;
-/** The mean size of this many elements stands for all of a range. */
+/** The number of elements that are sampled to estimate the mean size in a range. */
 const SAMPLES = 16;
-/** What a record takes at least in the index of a memory engine. */
+/** The minimum size of a record's entry in the index of a memory engine. */
 const INDEX_BYTES = 8;
 /** With more invalidated collections than this, all markers are read again. */
 const MAX_STALE = 10_000;
-/** The key of a marker names its collection with this many bytes. */
+/** The length of the prefix of a marker's key that identifies its collection. */
 const COLLECTION_BYTES = NAME_AT + ID_BYTES;
 const PLACES = placesOf({ id: elementsIdOf(0) });
 
@@ -38,14 +38,14 @@ const BY_ENGINE = new WeakMap<Engine, Garbage>();
 
 export class Garbage {
   readonly #engine: Engine;
-  /** By slot, then by the beginning of the markers' keys that names their collection. */
+  /** The removal markers by slot, then by the key prefix that identifies their collection. */
   readonly #markers = new Map<number, Map<string, Marker[]>>();
   #sizeBytes = 0;
   #isAllStale = true;
   readonly #staleSlots = new Set<number>();
   readonly #staleCollections = new Set<string>();
 
-  /** The engine may have changed in any way since the last call. */
+  /** Returns the engine's instance with its cache invalidated, since the engine may have changed in any way since the last call. */
   static open(engine: Engine): Garbage {
     const garbage = BY_ENGINE.get(engine) ?? new Garbage(engine);
     BY_ENGINE.set(engine, garbage);
@@ -121,7 +121,7 @@ export class Garbage {
     const keys: Buffer[] = [];
     ranks.walk(rangeOf({ prefix }), false, (key) => keys.push(key) > 0);
     for (const key of keys) {
-      // The marker of a large string belongs to an upload, which a key may still get.
+      // The marker of a large string is not garbage: it belongs to an upload that may still be assigned to a key.
       const record = concernsPieces(key) ? undefined : this.#read(key);
       if (record === undefined) continue;
       const slot = PLACES.slotOf(key);

@@ -1,9 +1,9 @@
 /**
- * A hash. A field can have an expiry of its own (HEXPIRE). One that has expired is invisible at once, and counts until the leader has it
- * removed, as in Redis. An inline hash keeps its fields in the order of their insertion.
+ * A hash. A field can have an expiry of its own (HEXPIRE). An expired field is invisible at once, but is counted until the leader
+ * removes it, as in Redis. An inline hash keeps its fields in the order of their insertion.
  *
  *   section 1   field (`members.ts`) -> value
- *   details     empty, or one byte: there were fields that expire
+ *   details     empty, or one byte once any field has had an expiry
  */
 import type { EngineRecord } from '../../engine/types.js';
 import type { KeySpace } from '../command.js';
@@ -18,13 +18,13 @@ export class Hash {
   readonly #collection: Collection;
   readonly fields: Section;
 
-  /** Undefined: there is no such key. */
+  /** Returns undefined if the key does not exist. */
   static find(keyspace: KeySpace, key: Buffer): Hash | undefined {
     const collection = findCollection(keyspace, key, 'hash');
     return collection && new Hash(collection);
   }
 
-  /** The present hash, or a new one. */
+  /** Returns the existing hash, or a new one. */
   static open(keyspace: KeySpace, key: Buffer): Hash {
     return new Hash(openCollection(keyspace, key, 'hash'));
   }
@@ -60,7 +60,7 @@ export class Hash {
   set(field: Buffer, value: Buffer, expiresAtMs = 0): boolean {
     const name = memberName(field);
     const isNew = this.#mayExpire ? this.get(field) === undefined : !this.fields.has(name);
-    // An expired field still counts.
+    // An expired field that is still stored is already included in the count.
     if (isNew && !(this.#mayExpire && this.fields.has(name))) this.#collection.count++;
     if (expiresAtMs !== 0) {
       this.#collection.details = EXPIRES;
@@ -85,7 +85,7 @@ export class Hash {
     }
   }
 
-  /** The live fields alone. */
+  /** Returns the names of the live fields. */
   names(): Buffer[] {
     return this.#mayExpire
       ? Array.from(this.entries(), ([field]) => field)

@@ -32,7 +32,7 @@ function slicePrefixed(bytes: Buffer, at: number): Buffer {
   return bytes.subarray(findStart(bytes, at), findEnd(bytes, at));
 }
 
-/** Returns the position behind what it has written. */
+/** Writes `source` with a length prefix, and returns the position after it. */
 function writePrefixed(source: Buffer, target: Buffer, at: number): number {
   const start = writeVarint(target, at, source.length);
   copyBytes(source, 0, source.length, target, start);

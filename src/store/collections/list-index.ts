@@ -20,7 +20,7 @@ interface IndexedList {
 }
 
 interface SearchedList {
-  /** The beginning of the keys of its elements. */
+  /** The key prefix of the list's elements. */
   readonly prefix: Buffer;
   visitCount: number;
   /** The names of the elements by their values. */

@@ -1,10 +1,10 @@
 /**
- * A list: elements in the order in which they were put.
+ * A list: elements ordered by their position.
  *
  *   section 1   position u64 -> element
  *
- * Positions leave room between neighbours, so that an element can come between them. Where there is none left, the elements from there on
- * move by one, up to the next gap.
+ * Positions leave gaps between neighbours, so that an element can be inserted between them. Where no gap is left, the following
+ * elements shift by one, up to the next gap.
  */
 import { invariant } from '../../base/errors.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
@@ -15,13 +15,13 @@ import type { Section } from './section.js';
 
 const ELEMENTS = 1;
 const MIDDLE = 2 ** 52;
-/** Room at each end for more pushes than a queue sees in centuries. */
+/** The distance between pushed elements. It leaves space at each end for more pushes than a queue sees in centuries. */
 const SPACING = 16;
 const POSITION_BYTES = 8;
 
 export type ListEnd = 'left' | 'right';
 
-/** An element where a walk has met it. */
+/** An element with the name of its record, which encodes its position. */
 export interface PlacedElement {
   readonly value: Buffer;
   readonly name: Buffer;
@@ -43,13 +43,13 @@ export class List {
   readonly #collection: Collection;
   readonly #elements: Section;
 
-  /** Undefined: there is no such key. */
+  /** Returns undefined if the key does not exist. */
   static find(keyspace: KeySpace, key: Buffer): List | undefined {
     const collection = findCollection(keyspace, key, 'list');
     return collection && new List(collection);
   }
 
-  /** The present list, or a new one. */
+  /** Returns the existing list, or a new one. */
   static open(keyspace: KeySpace, key: Buffer): List {
     return new List(openCollection(keyspace, key, 'list'));
   }
@@ -63,7 +63,7 @@ export class List {
     return this.#collection.count;
   }
 
-  /** The index from the left for one that may count from the right, which is then negative. */
+  /** Converts an index, which counts from the right if it is negative, to an index from the left. */
   rankOf(index: number): number {
     return index < 0 ? this.length + index : index;
   }
@@ -91,7 +91,7 @@ export class List {
     else this.pushAll('right', values);
   }
 
-  /** The outermost elements at one end, that one first. */
+  /** Removes and returns up to `count` elements from one end, the outermost first. */
   pop(end: ListEnd, count = 1, level = FIRST_LEVEL): Buffer[] {
     if (this.#collection.shouldRebuild(Math.min(count, this.length), level)) {
       const all = this.all();
@@ -107,7 +107,7 @@ export class List {
     });
   }
 
-  /** Undefined: there is no such element. */
+  /** Returns undefined if the index is out of range. */
   at(index: number): PlacedElement | undefined {
     const rank = this.rankOf(index);
     const name = rank < 0 || rank >= this.length ? undefined : this.#elements.nameAt(rank);
@@ -167,7 +167,7 @@ export class List {
     this.#elements.walk((name) => visitor({ name, value: this.#valueOf(name) }), { isReverse });
   }
 
-  /** Leaves only the elements from rank `first` to before rank `end`. */
+  /** Keeps only the elements from rank `first` up to, but excluding, rank `end`. */
   trim(first: number, end: number, level: number): void {
     if (this.#collection.shouldRebuild(this.length - (end - first), level)) {
       this.#rebuild(this.range(first, end - first));
@@ -184,7 +184,7 @@ export class List {
     this.pushAll('right', values);
   }
 
-  /** Puts an element beside a present one. */
+  /** Inserts an element before or after an existing one. */
   insert(value: Buffer, { name }: PlacedElement, isBefore: boolean): void {
     if (isBefore) this.#insertBefore(name, value);
     else {
@@ -207,7 +207,7 @@ export class List {
     this.#collection.count++;
   }
 
-  /** Moves the elements that are side by side from here on. */
+  /** Frees a position by shifting the run of adjacent elements that starts there by one. */
   #makeRoomAt(position: number): void {
     let end = position;
     this.#elements.walk((name) => positionOf(name) === end && ++end > 0, { from: nameOf(position) });

@@ -15,18 +15,18 @@ export class MemberSet {
   readonly #collection: Collection;
   readonly members: Section;
 
-  /** Undefined: there is no such key. */
+  /** Returns undefined if the key does not exist. */
   static find(keyspace: KeySpace, key: Buffer): MemberSet | undefined {
     const collection = findCollection(keyspace, key, 'set');
     return collection && new MemberSet(collection);
   }
 
-  /** The present set, or a new one. */
+  /** Returns the existing set, or a new one. */
   static open(keyspace: KeySpace, key: Buffer): MemberSet {
     return new MemberSet(openCollection(keyspace, key, 'set'));
   }
 
-  /** Stores these members under a key, whatever that has. Returns how many there are. */
+  /** Replaces whatever the key holds with a set of these members. Returns its size. */
   static store(keyspace: KeySpace, key: Buffer, members: readonly Buffer[]): number {
     const set = new MemberSet(replaceCollection(keyspace, key, 'set'));
     set.addAll(members);
@@ -65,7 +65,7 @@ export class MemberSet {
     return this.size - sizeBefore;
   }
 
-  /** Returns whether it was there. */
+  /** Returns whether the member existed. */
   remove(member: Buffer): boolean {
     if (!this.members.remove(memberName(member))) return false;
     this.#collection.count--;

@@ -1,6 +1,7 @@
 /**
- * The fields of a hash or the members of a set, in one section. Their names begin with their hashes: so a scan can continue at a
- * number, and a member that is there all the time is found, whatever comes and goes meanwhile. `api/element-pages.ts` makes such cursors too.
+ * The fields of a hash or the members of a set, in one section. Their names begin with their hashes, so a scan can resume at a
+ * numeric cursor, and finds every member that exists throughout the scan, whatever else is added or removed.
+ * `api/element-pages.ts` makes such cursors too.
  *
  *   name = hash u32 | member
  */
@@ -43,16 +44,16 @@ export interface MemberScan {
   readonly withoutValues: boolean;
 }
 
-/** The answer for a key that is not there. */
+/** The reply to a scan of a key that does not exist. */
 export const NO_MEMBERS: Reply = [Buffer.from('0'), []];
 
-/** Redis looks at the other words only when the key is there. */
+/** Checks only the cursor, because Redis checks the other arguments only if the key exists. */
 export function checkCursor(cursor: Buffer): ErrorReply | undefined {
   const value = parseInteger(cursor);
   return value === undefined || value < 0 ? INVALID_CURSOR : undefined;
 }
 
-/** `args`: the cursor and the words after it. */
+/** `args` holds the cursor and the arguments after it. */
 export function parseMemberScan(args: readonly Buffer[], mayOmitValues = false): MemberScan | ErrorReply {
   const cursor = parseInteger(args[0]!);
   if (cursor === undefined || cursor < 0) return INVALID_CURSOR;
@@ -79,7 +80,7 @@ export function parseMemberScan(args: readonly Buffer[], mayOmitValues = false):
 }
 
 export interface ScannedMembers {
-  /** 0: there are no more. */
+  /** The next cursor, or 0 when the scan is complete. */
   readonly next: number;
   readonly members: readonly Buffer[];
 }
@@ -88,7 +89,8 @@ export interface ScannedMembers {
 export function scanMembers(section: Section, { from, count, pattern }: MemberScan): ScannedMembers {
   const members: Buffer[] = [];
   let next = 0;
-  // An inline collection is returned whole, as in Redis. A scan that began before it was inline gets the members that it lacks.
+  // An inline collection is returned whole, as in Redis. A scan that began before it was inline gets the members from its cursor
+  // on.
   let left = section.isInline ? Number.POSITIVE_INFINITY : count;
   let last = -1;
   if (from > LAST_HASH) return { next, members };

@@ -1,4 +1,7 @@
-/** Members at random, for HRANDFIELD, SRANDMEMBER and SPOP: found by their rank, so that a large collection is not read as a whole. */
+/**
+ * Picks random members for HRANDFIELD, SRANDMEMBER and SPOP. They are looked up by rank, so that a large collection is not read
+ * as a whole.
+ */
 import { LIMITS } from '../../base/limits.js';
 import { mix32 } from '../../base/slots.js';
 import { INT64_MAX, NOT_AN_INTEGER, parseInteger } from '../arguments.js';
@@ -8,7 +11,7 @@ import type { Section } from './section.js';
 
 const OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'value is out of range');
 
-/** The same numbers on every replica. */
+/** A seeded random number generator, which gives the same numbers on every replica. */
 export class Dice {
   #state: number;
 
@@ -16,7 +19,7 @@ export class Dice {
     this.#state = mix32(seed % 2 ** 32) ^ mix32(Math.floor(seed / 2 ** 32) + 1);
   }
 
-  /** A whole number from 0 to before `bound`. */
+  /** Returns an integer from 0 up to, but excluding, `bound`. */
   below(bound: number): number {
     this.#state = (this.#state + 0x9e3779b9) | 0;
     return Math.floor((mix32(this.#state) / 2 ** 32) * bound);
@@ -28,7 +31,7 @@ export function deriveSeed(seed: number, position: number): number {
   return position === 0 ? seed : mix32(mix32(seed % 2 ** 32) + position) >>> 0;
 }
 
-/** How many members are wanted; negative: they may be the same. */
+/** Parses the number of members to pick. A negative count allows repetitions. */
 export function parsePickCount(text: Buffer): number | ErrorReply {
   const count = parseInteger(text);
   if (count === undefined) return NOT_AN_INTEGER;
@@ -36,7 +39,7 @@ export function parsePickCount(text: Buffer): number | ErrorReply {
   return count > 0 && count <= INT64_MAX ? Number.MAX_SAFE_INTEGER : OUT_OF_RANGE;
 }
 
-/** `size`: of the collection. */
+/** Picks `count` random members. `size` is the number of elements in the collection. */
 export function pickMembers(section: Section, size: number, count: number, dice: Dice): Buffer[] {
   if (size === 0) return [];
   if (count >= size) return section.names().map(memberIn);

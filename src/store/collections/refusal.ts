@@ -1,4 +1,7 @@
-/** A command cannot go on: what it has found is of another type, or its bucket can hold no collections. Its reply is the error. */
+/**
+ * Thrown when a command cannot continue, for example because the key holds another type or the bucket does not support
+ * collections. `reply` is the error for the client.
+ */
 import { LIMITS } from '../../base/limits.js';
 import { ErrorReply } from '../reply.js';
 
@@ -12,7 +15,7 @@ export class Refusal extends Error {
   }
 }
 
-/** One for all, because it is thrown as often as clients err. */
+/** A single shared instance, because client mistakes can cause it to be thrown very often. */
 export const WRONG_TYPE = new Refusal(
   ErrorReply.of('WRONG_TYPE', 'Operation against a key holding the wrong kind of value'),
 );

@@ -1,4 +1,4 @@
-/** Scores of sorted sets: numbers as Redis reads them, and bytes that have the order of the numbers. */
+/** Scores of sorted sets: parses them as Redis does, and encodes them as bytes that sort in numeric order. */
 import { ErrorReply } from '../reply.js';
 
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
@@ -10,7 +10,7 @@ export const SCORE_BYTES = 8;
 const SIGN = 0x80;
 const NO_FLOATS = ErrorReply.of('WRONG_ARGUMENTS', 'min or max is not a float');
 
-/** As C's `strtod` reads a whole text; undefined: it is no number. */
+/** Parses a whole text as C's `strtod` does. Returns undefined if it is not a number. */
 function numberIn(text: string): number | undefined {
   if (DECIMAL.test(text)) return Number(text);
   const [isInfinite, infiniteSign] = INFINITE.exec(text) ?? [];
@@ -22,7 +22,7 @@ function numberIn(text: string): number | undefined {
   return sign === '-' ? -value : value;
 }
 
-/** Undefined: it is no number, or none that a score can have. */
+/** Returns undefined if the text is not a number, or overflows or underflows a double. */
 export function parseScore(bytes: Buffer): number | undefined {
   const text = bytes.toString('latin1');
   const value = numberIn(text);
@@ -31,7 +31,7 @@ export function parseScore(bytes: Buffer): number | undefined {
   return Number.isFinite(value) && !isTooSmall ? value : undefined;
 }
 
-/** A score as clients see it in texts. */
+/** Formats a score as text for clients. */
 export function scoreText(score: number): string {
   if (Number.isFinite(score)) return Object.is(score, -0) ? '-0' : String(score);
   return score > 0 ? 'inf' : '-inf';
@@ -40,14 +40,14 @@ export function scoreText(score: number): string {
 /** Eight bytes whose order is that of the scores. */
 export function sortedBytes(score: number): Buffer {
   const bytes = Buffer.allocUnsafe(SCORE_BYTES);
-  // Zero has two signs and one place.
+  // Negative zero must sort as equal to zero.
   bytes.writeDoubleBE(score === 0 ? 0 : score);
   if (bytes[0]! < SIGN) bytes[0]! |= SIGN;
   else for (let i = 0; i < SCORE_BYTES; i++) bytes[i]! ^= 0xff;
   return bytes;
 }
 
-/** The bytes that follow those of a score, whatever is behind them. */
+/** Returns the smallest bytes that sort after every name that begins with this score. */
 export function bytesAfter(score: number): Buffer {
   const bytes = sortedBytes(score);
   bytes.writeBigUInt64BE(bytes.readBigUInt64BE() + 1n);
@@ -63,7 +63,7 @@ export interface ScoreBound {
 function boundIn(bytes: Buffer): ScoreBound | undefined {
   const text = bytes.toString('latin1');
   const isExclusive = text.startsWith('(');
-  // As in Redis, blanks before a number do not matter, and nothing is 0.
+  // As in Redis, leading whitespace is ignored, and an empty string is 0.
   const number = text.slice(isExclusive ? 1 : 0).replace(/^[ \t\n\v\f\r]+/, '');
   const score = number === '' ? 0 : numberIn(number);
   return score === undefined ? undefined : { score, isExclusive };

@@ -9,10 +9,10 @@ import type { Elements } from './elements.js';
 import type { InlineRecords } from './inline-records.js';
 import { NAME_TOO_LONG } from './refusal.js';
 
-/** What a type may put in front of a member, so that names are in its order. */
+/** The maximum length of the sort prefix, such as a score, that a type may put in front of a member. */
 const ORDER_BYTES = 16;
 const NOTHING = Buffer.alloc(0);
-/** The keys of inline records begin with their section alone. */
+/** The key prefix of an inline record is only its section number. */
 const INLINE_PREFIXES = Array.from({ length: 255 }, (_, section) => Buffer.of(section));
 
 function isTooLong(name: Buffer): boolean {
@@ -62,7 +62,7 @@ export class Section {
     return this.#cachedPrefix;
   }
 
-  /** The first key behind the section. Every prefix has one, because no section has the number 255. */
+  /** The first key after the section. Every prefix has one, because no section has the number 255. */
   get #end(): Buffer {
     return endOfPrefix(this.#prefix)!;
   }
@@ -71,13 +71,13 @@ export class Section {
     return name.length === 0 ? this.#prefix : concatBytes(this.#prefix, name);
   }
 
-  /** The records whose names begin with this, named without it. */
+  /** Returns a view of the records whose names begin with `beginning`. Its names omit that prefix. */
   part(beginning: Buffer): Section {
     const whole = this.#beginning.length === 0 ? beginning : concatBytes(this.#beginning, beginning);
     return new Section(this.#owner, this.#number, whole);
   }
 
-  /** Also of an element that has expired. */
+  /** Returns the record even if it has expired. */
   get(name: Buffer): EngineRecord | undefined {
     return isTooLong(name) ? undefined : this.#records.read(this.#keyOf(name));
   }
@@ -86,7 +86,7 @@ export class Section {
     return !isTooLong(name) && this.#records.has(this.#keyOf(name));
   }
 
-  /** Names have a greatest length, which `validate` of the command must check (`refusalOfNames`). */
+  /** Throws if the name is too long, so the command's `validate` must check that first (`refusalOfNames`). */
   put(name: Buffer, value: Buffer = NOTHING, expiresAtMs = 0): void {
     if (isTooLong(name)) throw NAME_TOO_LONG;
     const owner = this.#owner;
@@ -97,12 +97,15 @@ export class Section {
     owner.elements.write(this.#keyOf(name), value, expiresAtMs);
   }
 
-  /** False: there was none. */
+  /** Returns whether the record existed. */
   remove(name: Buffer): boolean {
     return !isTooLong(name) && this.#records.erase(this.#keyOf(name));
   }
 
-  /** Removes the records from `from` to before `to`, or all, in a time that does not grow with their number. These names must not be used again. */
+  /**
+   * Removes the records from `from` up to, but excluding, `to` (by default all), in a time that does not grow with their number.
+   * These names must not be used again.
+   */
   discard(from: Buffer = NOTHING, to?: Buffer): void {
     invariant(!this.isInline, 'only streams discard ranges, and they are never inline');
     const [start, end] = [this.#keyOf(from), to === undefined ? this.#end : this.#keyOf(to)];
@@ -119,12 +122,12 @@ export class Section {
     return this.#records.rankOf(this.#end) - this.#records.rankOf(this.#prefix);
   }
 
-  /** Number of names before this one, which need not be there. */
+  /** Returns the number of names that sort before this one, which need not exist. */
   rankOf(name: Buffer): number {
     return this.#records.rankOf(this.#keyOf(name)) - this.#records.rankOf(this.#prefix);
   }
 
-  /** Returns the name that has this number of others between `from` and itself, or undefined when there are fewer names. */
+  /** Returns the name at `rank`, counted from `from`, or undefined if there are fewer names. */
   nameAt(rank: number, from: Buffer = NOTHING): Buffer | undefined {
     const key = this.#records.keyAt(this.#owner.slot, this.#records.rankOf(this.#keyOf(from)) + rank);
     return key !== undefined && countSharedBytes(key, this.#prefix) === this.#prefix.length
@@ -137,8 +140,8 @@ export class Section {
   }
 
   /**
-   * Visits names from `from` on to before `to`, or to the end; `isReverse`: the last one first. The visitor returns false to stop, and must not
-   * change the collection.
+   * Visits the names from `from` up to, but excluding, `to`, or to the end; the last one first if `isReverse`. The visitor
+   * returns false to stop, and must not change the collection.
    */
   walk(
     visitor: (name: Buffer) => boolean,

@@ -1,4 +1,4 @@
-/** What several sets have together. Each generator finds its members as they are asked for; the sets must not change meanwhile. */
+/** Intersection, union and difference of sets. The generators are lazy, so the sets must not change while they are consumed. */
 import type { KeySpace } from '../command.js';
 import { MemberSet } from './member-set.js';
 

@@ -26,7 +26,7 @@ export interface ScoredMember {
   readonly score: number;
 }
 
-/** Ranks from `first` to before `end`. */
+/** The ranks from `first` up to, but excluding, `end`. */
 export interface Span {
   readonly first: number;
   readonly end: number;
@@ -53,29 +53,29 @@ export function parseMemberRange(min: Buffer, max: Buffer): MemberRange | ErrorR
   return from === undefined || to === undefined ? NO_MEMBERS : { min: from, max: to };
 }
 
-/** Returns the name of a member in the section with the order. */
+/** Returns the name of a member's record in the `ORDER` section. */
 export function toOrderName(member: Buffer, score: number): Buffer {
   return concatBytes(sortedBytes(score), member);
 }
 
 export class SortedSet {
   readonly #collection: Collection;
-  /** Of all members, by their hashes. */
+  /** The scores of all members, ordered by the hashes of the members. */
   readonly scores: Section;
   readonly #order: Section;
 
-  /** Undefined: there is no such key. */
+  /** Returns undefined if the key does not exist. */
   static find(keyspace: KeySpace, key: Buffer): SortedSet | undefined {
     const collection = findCollection(keyspace, key, 'zset');
     return collection && new SortedSet(collection);
   }
 
-  /** The present sorted set, or a new one. */
+  /** Returns the existing sorted set, or a new one. */
   static open(keyspace: KeySpace, key: Buffer): SortedSet {
     return new SortedSet(openCollection(keyspace, key, 'zset'));
   }
 
-  /** Stores these members under a key, whatever that has. Returns how many there are. */
+  /** Replaces whatever the key holds with a sorted set of these members. Returns its size. */
   static store(keyspace: KeySpace, key: Buffer, members: readonly ScoredMember[]): number {
     const set = new SortedSet(replaceCollection(keyspace, key, 'zset'));
     set.addMany(members.length, () => set.#fill(members));
@@ -105,7 +105,7 @@ export class SortedSet {
     return this.#collection.count;
   }
 
-  /** Undefined: there is no such member. */
+  /** Returns undefined if the member does not exist. */
   scoreOf(member: Buffer): number | undefined {
     return this.scores.get(memberName(member))?.value.readDoubleBE();
   }
@@ -114,7 +114,7 @@ export class SortedSet {
     this.replace(member, this.scoreOf(member), score);
   }
 
-  /** Like `set`, for a caller that has just read the `present` score. */
+  /** Like `set`, for a caller that has just read the current score (`present`). */
   replace(member: Buffer, present: number | undefined, score: number): void {
     if (present === undefined) this.#collection.count++;
     else this.#order.remove(toOrderName(member, present));
@@ -124,7 +124,7 @@ export class SortedSet {
     this.#order.put(toOrderName(member, score));
   }
 
-  /** Returns whether it was there. */
+  /** Returns whether the member existed. */
   remove(member: Buffer): boolean {
     const score = this.scoreOf(member);
     if (score === undefined) return false;
@@ -150,13 +150,13 @@ export class SortedSet {
     return end - first;
   }
 
-  /** Undefined: there is no such member. */
+  /** Returns undefined if the member does not exist. */
   rankOf(member: Buffer): number | undefined {
     const score = this.scoreOf(member);
     return score === undefined ? undefined : this.#order.rankOf(toOrderName(member, score));
   }
 
-  /** Indexes may count from the end, and are then negative; `last` is included. */
+  /** Negative indexes count from the end. `last` is inclusive. */
   spanOfRanks(start: number, last: number): Span {
     const first = Math.max(0, start < 0 ? this.size + start : start);
     return { first, end: Math.min(this.size, (last < 0 ? this.size + last : last) + 1) };
@@ -168,7 +168,7 @@ export class SortedSet {
     return { first: this.#order.rankOf(first), end: this.#order.rankOf(end) };
   }
 
-  /** For a set whose members are in the order of their bytes, as they are when all have the same score. */
+  /** Assumes that the members are in lexicographic order, as they are when all have the same score. */
   spanOfMembers({ min, max }: MemberRange): Span {
     const rankOf = (bound: MemberBound, isEnd: boolean): number => {
       if (bound === 'least') return 0;
@@ -180,7 +180,7 @@ export class SortedSet {
     return { first: rankOf(min, false), end: rankOf(max, true) };
   }
 
-  /** Number of members before this one, which need not be there. */
+  /** Returns the number of members that sort before this one, which need not exist. */
   #rankAmongMembers(member: Buffer): number {
     const nameAt = (rank: number): Buffer => this.#order.nameAt(rank) ?? NOTHING;
     const score = nameAt(0).subarray(0, SCORE_BYTES);
@@ -195,7 +195,7 @@ export class SortedSet {
     return low;
   }
 
-  /** Up to `limit` members of a span; `isReverse`: the last one first. */
+  /** Returns up to `limit` members of a span, the last one first if `isReverse`. */
   members({ first, end }: Span, isReverse = false, limit = Number.POSITIVE_INFINITY): ScoredMember[] {
     const count = Math.min(limit, end - first);
     if (count <= 0) return [];

@@ -1,13 +1,14 @@
 /**
- * What a bucket stores under a user's key: a string as it is, or the *head* of a collection or of a large string, whose elements or
- * pieces are records of their own, or a small collection with its elements inline.
+ * What a bucket stores under a user's key: a plain string, the metadata (`head`) of a collection or of a large string, whose
+ * elements or chunks (`pieces`) are separate records, or a small collection with its elements inline.
  *
  *   head   = mark, type u8 (1 hash, 2 list, 3 set, 4 sorted set, 5 stream), id 10 bytes, count varint, details
  *   inline = mark, 64 + type u8, count varint, records (`inline-records.ts`)
- *   pieces = mark, 128, id 10 bytes, length varint, bytes of each piece varint
- *   string = its bytes; one that begins with the mark has a zero byte behind the mark
+ *   pieces = mark, 128, id 10 bytes, length varint, bytes of each chunk varint
+ *   string = its bytes; one that begins with the mark has a zero byte after the mark
  *
- * Invariant: nothing else tells heads from strings. Buckets without collections (eventual ones) store strings as they are.
+ * Invariant: only the mark distinguishes metadata from strings. Buckets without collections (eventual ones) store strings as they
+ * are.
  */
 import { ByteReader, ByteWriter, DecodeError, varintBytes, writeVarint } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
@@ -25,7 +26,7 @@ const INLINE = 64;
 const COUNT_AT = MARK.length + 1 + ID_BYTES;
 const NO_DETAILS = Buffer.alloc(0);
 
-/** As `TYPE` names them. Their positions are stored. */
+/** The type names, as `TYPE` returns them. Their indexes are part of the stored format. */
 const TYPES = ['string', 'hash', 'list', 'set', 'zset', 'stream'] as const;
 
 export type ValueType = (typeof TYPES)[number];
@@ -34,11 +35,11 @@ export type InlineType = Exclude<CollectionType, 'stream'>;
 
 export interface CollectionHead {
   readonly type: CollectionType;
-  /** Names the elements. */
+  /** The id in the keys of the element records. */
   readonly id: CollectionId;
   /** Number of elements, as clients count them. */
   readonly count: number;
-  /** What the type keeps besides. */
+  /** Type-specific metadata. */
   readonly details: Buffer;
 }
 
@@ -52,17 +53,20 @@ export interface InlineHead {
 export type AnyHead = CollectionHead | InlineHead;
 
 export interface PiecesHead {
-  /** Names the pieces. */
+  /** The id in the keys of the chunk records. */
   readonly id: CollectionId;
-  /** Of the whole string, in bytes. */
+  /** The length of the whole string, in bytes. */
   readonly length: number;
   readonly pieceBytes: number;
 }
 
-/** Heads that a command has got in place of a value. They are told from a client's bytes by their identity. */
+/**
+ * The metadata of chunked strings that was passed to a command in place of a value. Object identity distinguishes it from a
+ * client's bytes.
+ */
 const STAND_INS = new WeakSet<Buffer>();
 
-/** False: the value is a string, and stored as it is. */
+/** Returns whether the value begins with the mark. If not, it is a plain string. */
 export function isMarked(stored: Buffer): boolean {
   return stored.length > MARK.length && countSharedBytes(stored, MARK) === MARK.length;
 }
@@ -85,7 +89,7 @@ export function typeOfStored(stored: Buffer): ValueType {
   return type;
 }
 
-/** Undefined: the value is a string. */
+/** Decodes the metadata of a collection. Returns undefined if the value is a string. */
 export function headIn(stored: Buffer): AnyHead | undefined {
   const type = typeOfStored(stored);
   if (type === 'string') return undefined;
@@ -127,7 +131,7 @@ export function storedInline(type: CollectionType, count: number, records: Buffe
   return stored;
 }
 
-/** Undefined: the value is not a string in pieces. */
+/** Decodes the metadata of a chunked string. Returns undefined for any other value. */
 export function piecesIn(stored: Buffer): PiecesHead | undefined {
   if (!isMarked(stored) || stored[MARK.length] !== PIECES) return undefined;
   const reader = new ByteReader(stored, MARK.length + 1);
@@ -146,7 +150,7 @@ export function storedPieces({ id, length, pieceBytes }: PiecesHead): Buffer {
   return writer.take();
 }
 
-/** Returns a value that `storedString` turns into this head. */
+/** Returns a placeholder value that `storedString` stores unescaped, as this metadata. */
 export function standIn(head: PiecesHead): Buffer {
   const stored = storedPieces(head);
   STAND_INS.add(stored);
@@ -158,7 +162,7 @@ export function storedString(value: Buffer): Buffer {
   return isAmbiguous && !STAND_INS.has(value) ? Buffer.concat([ESCAPE, value.subarray(MARK.length)]) : value;
 }
 
-/** Throws `Refusal` when the value is a collection. For a string that may be in pieces see `stringUnder`. */
+/** Decodes a stored string. Throws `Refusal` if the value is a collection. For a string that may be chunked, see `stringUnder`. */
 export function stringIn(stored: Buffer): Buffer {
   if (!isMarked(stored)) return stored;
   if (typeOfStored(stored) !== 'string') throw WRONG_TYPE;
@@ -166,7 +170,7 @@ export function stringIn(stored: Buffer): Buffer {
   return Buffer.concat([MARK, stored.subarray(ESCAPE.length)]);
 }
 
-/** What lists of values and watches show: a string, or the type and size of a collection as JSON. */
+/** Returns what listings and watches show for a value: the string, or the type and size of a collection as JSON. */
 export function shownValue(stored: Buffer): Buffer {
   const head = headIn(stored);
   if (head === undefined) return stringIn(stored);

@@ -1,15 +1,18 @@
 /**
- * A consumer group of a stream (`stream.ts`): its consumers, and the entries that they have got and not acknowledged, which are *pending*.
+ * A consumer group of a stream (`stream.ts`): its consumers, and the entries that were delivered to them and not acknowledged,
+ * which are *pending*.
  *
  *   state                         number varint | last delivered id | entries read i64 (-1: unknown) | consumers created varint
- *   behind the group's number:
+ *   after the group's number:
  *     1 | name of a consumer      its number varint | last seen, ms varint
  *     2 | number of a consumer    its name
  *     3 | id                      number of the consumer varint | delivered, ms varint | deliveries i64
  *     4 | number of a consumer | id
  *
- * Numbers in names are u32, and are not used twice. Times are those of the log. As in Redis, reading, claiming and acknowledging do not count as
- * changes of the key: they leave the head as it is, so they end no WATCH and wake no reader, unless they create a consumer.
+ * Numbers in names are u32, and are not used twice. Times are those of the log. As in Redis, reading, claiming and acknowledging
+ * do not count as
+ * changes of the key: they leave the metadata unchanged, so they neither abort a WATCH nor wake a reader, unless they create a
+ * consumer.
  *
  * Invariant: kinds 3 and 4 have the same ids.
  */
@@ -23,7 +26,7 @@ const NAMES = Buffer.from([2]);
 const PENDING = Buffer.from([3]);
 const OWNED = Buffer.from([4]);
 
-/** In place of the number of entries that a group has read. */
+/** The value of `entriesRead` when that number is not known. */
 export const UNKNOWN = -1n;
 
 export interface Consumer {
@@ -70,7 +73,7 @@ export class StreamGroup {
   readonly #consumers: Section;
   readonly #pending: Section;
 
-  /** `groups`: the states of all groups; `records`: their other records. */
+  /** `groups` holds the states of all groups, and `records` their other records. Returns undefined if the group does not exist. */
   static find(groups: Section, records: Section, name: Buffer): StreamGroup | undefined {
     const state = groups.get(name)?.value;
     if (state === undefined) return undefined;
@@ -112,7 +115,7 @@ export class StreamGroup {
     return this.#consumers.size;
   }
 
-  /** Undefined: there is no such consumer. */
+  /** Returns undefined if the consumer does not exist. */
   consumer(name: Buffer): Consumer | undefined {
     const record = this.#consumers.get(name);
     if (record === undefined) return undefined;
@@ -120,7 +123,7 @@ export class StreamGroup {
     return { name, number: reader.varint(), seenAtMs: reader.varint() };
   }
 
-  /** In the order of their names. */
+  /** Returns all consumers, sorted by name. */
   consumers(): Consumer[] {
     return this.#consumers.names().map((name) => this.consumer(name)!);
   }
@@ -144,7 +147,7 @@ export class StreamGroup {
     return record.value;
   }
 
-  /** Returns the number of its pending entries, which are dropped. */
+  /** Removes a consumer and drops its pending entries. Returns their number. */
   removeConsumer({ name, number }: Consumer): number {
     const owned = this.#ownedBy(number);
     const ids = owned.names();
@@ -165,12 +168,12 @@ export class StreamGroup {
     return consumer === undefined ? this.#pending : this.#ownedBy(consumer.number);
   }
 
-  /** Of one consumer, or of all. */
+  /** Returns the number of pending entries of one consumer, or of the whole group. */
   pendingCount(consumer?: Consumer): number {
     return this.#pendingOf(consumer).size;
   }
 
-  /** Undefined: the entry is not pending. */
+  /** Returns undefined if the entry is not pending. */
   pending(id: StreamId): PendingEntry | undefined {
     const record = this.#pending.get(idBytes(id));
     if (record === undefined) return undefined;
@@ -178,7 +181,7 @@ export class StreamGroup {
     return { id, owner: reader.varint(), deliveredAtMs: reader.varint(), deliveries: readCounter(reader) };
   }
 
-  /** Undefined: nothing is pending. */
+  /** The greatest pending id, or undefined if nothing is pending. */
   get lastPendingId(): StreamId | undefined {
     return this.#pending.names(1, { isReverse: true }).map(idIn)[0];
   }
@@ -215,7 +218,7 @@ export class StreamGroup {
     this.#pending.put(name, writer.take());
   }
 
-  /** False: the entry was not pending. */
+  /** Returns whether the entry was pending. */
   acknowledge(id: StreamId): boolean {
     const entry = this.pending(id);
     if (entry === undefined) return false;
@@ -226,7 +229,7 @@ export class StreamGroup {
 
   // Groups that have lost records
 
-  /** Compares the numbers of the records that exist in pairs. */
+  /** Whether the kinds of records that exist in pairs have equal counts. */
   get isConsistent(): boolean {
     const consumers = this.consumers();
     const ownedCount = consumers.reduce((sum, consumer) => sum + this.pendingCount(consumer), 0);

@@ -1,4 +1,4 @@
-/** The ids of stream entries: milliseconds and a sequence number, each of 64 bits without a sign, held as one integer of 128 bits. */
+/** The ids of stream entries: milliseconds and a sequence number, each an unsigned 64-bit integer, held as one 128-bit integer. */
 import { concatBytes, copyBytes, sliceBytes } from '../../base/short-bytes.js';
 import { ErrorReply } from '../reply.js';
 
@@ -21,7 +21,7 @@ const MAX_TEXT_BYTES = 127;
 const ID_TEXT = /^[\t-\r ]*\+?(\d+)(?:-[\t-\r ]*\+?(\d+))?$/;
 const EXCLUSIVE = 0x28;
 const ZERO_BYTE = Buffer.alloc(1);
-/** Ids are converted here: a `DataView` does in one step what the methods of `Buffer` do with several temporary bigints. */
+/** Scratch space for converting ids: a `DataView` does in one step what the methods of `Buffer` do with several temporary bigints. */
 const HALVES_BYTES = new Uint8Array(STREAM_ID_BYTES);
 const HALVES = new DataView(HALVES_BYTES.buffer);
 
@@ -37,7 +37,7 @@ export function sequenceOf(id: StreamId): bigint {
   return id & MAX_HALF;
 }
 
-/** As clients see it: `1526985054069-0`. */
+/** Formats an id for clients, such as `1526985054069-0`. */
 export function idText(id: StreamId): Buffer {
   return Buffer.from(`${msOf(id)}-${sequenceOf(id)}`, 'latin1');
 }
@@ -50,7 +50,7 @@ export function idBytes(id: StreamId): Buffer {
   return sliceBytes(HALVES_BYTES);
 }
 
-/** Bytes that sort behind those of this id, and before those of the next one. */
+/** Bytes that sort after those of this id, and before those of the next one. */
 export function bytesBehind(id: StreamId): Buffer {
   return concatBytes(idBytes(id), ZERO_BYTE);
 }
@@ -60,7 +60,7 @@ export function idIn(bytes: Buffer): StreamId {
   return streamId(HALVES.getBigUint64(0), HALVES.getBigUint64(8));
 }
 
-/** `ms-sequence`, or `ms` alone. Undefined: the word is not an id. */
+/** Parses `ms-sequence`, or `ms` alone. Returns undefined if the argument is not an id. */
 export function parseId(word: Buffer, missingSequence = 0n): StreamId | undefined {
   const match = word.length > MAX_TEXT_BYTES ? null : ID_TEXT.exec(word.toString('latin1'));
   if (match === null) return undefined;

@@ -7,12 +7,13 @@
  *   details     last id | greatest deleted id | last trimmed id | entries added i64
  *               | generation, groups created, last block, its entries, its bytes: varints
  *
- * A trim moves the last trimmed id, and discards the entries up to it. When XSETID makes such ids usable again, a new *generation* begins.
+ * A trim moves the last trimmed id, and discards the entries up to it. When XSETID makes such ids usable again, a new
+ * *generation* begins.
  *
- * Redis keeps entries in blocks, and an approximate trim (`~`) removes whole blocks alone. Entries have the number of such a block, so that
- * these trims remove about the same entries here.
+ * Redis keeps entries in blocks, and an approximate trim (`~`) removes only whole blocks. Each entry stores the number of its
+ * block, so that these trims remove about the same entries here.
  *
- * Invariant: no record of the present generation up to the last trimmed id is read or written.
+ * Invariant: no record of the current generation up to the last trimmed id is read or written.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
@@ -32,7 +33,7 @@ const BLOCK_BYTES = 4096;
 
 export interface StreamEntry {
   readonly id: StreamId;
-  /** Fields and values in turns. */
+  /** Alternating fields and values. */
   readonly fields: readonly Buffer[];
 }
 
@@ -41,23 +42,23 @@ export class Stream {
   #lastId: StreamId = 0n;
   /** The greatest id that XDEL has removed. */
   maxDeletedId: StreamId = 0n;
-  /** Entries that were ever added. */
+  /** The number of entries that were ever added. */
   entriesAdded = 0n;
   #trimmedId: StreamId = 0n;
   #generation = 0;
   #groupsCreated = 0;
-  /** The block that gets the next entry, if it has room. */
+  /** The block that gets the next entry, unless it is full. */
   #block = { number: 0, entries: 0, sizeBytes: 0 };
   #entries: Section;
   readonly #collection: Collection;
 
-  /** Undefined: there is no such key. */
+  /** Returns undefined if the key does not exist. */
   static find(keyspace: KeySpace, key: Buffer): Stream | undefined {
     const collection = findCollection(keyspace, key, 'stream');
     return collection && new Stream(collection);
   }
 
-  /** The present stream, or a new one. */
+  /** Returns the existing stream, or a new one. */
   static open(keyspace: KeySpace, key: Buffer): Stream {
     return new Stream(openCollection(keyspace, key, 'stream'));
   }
@@ -130,12 +131,12 @@ export class Stream {
     return this.ids(start, end, limit, isReverse).map((id) => ({ id, fields: this.fieldsOf(id)! }));
   }
 
-  /** The id of the first entry; 0: there is none. */
+  /** The id of the first entry, or 0 if the stream is empty. */
   get firstId(): StreamId {
     return this.ids(0n, MAX_ID, 1)[0] ?? 0n;
   }
 
-  /** The id of the last entry; 0: there is none. */
+  /** The id of the last entry, or 0 if the stream is empty. */
   get topId(): StreamId {
     return this.ids(0n, MAX_ID, 1, true)[0] ?? 0n;
   }
@@ -144,7 +145,7 @@ export class Stream {
     return id > this.#trimmedId && this.#entries.has(idBytes(id));
   }
 
-  /** Undefined: there is no such entry. */
+  /** Returns undefined if the entry does not exist. */
   fieldsOf(id: StreamId): Buffer[] | undefined {
     const record = id > this.#trimmedId ? this.#entries.get(idBytes(id)) : undefined;
     if (record === undefined) return undefined;
@@ -160,7 +161,7 @@ export class Stream {
     return id > this.#trimmedId ? this.#entries.rankOf(idBytes(id)) - this.#trimmedCount : 0;
   }
 
-  /** Trimmed entries that are not removed yet. */
+  /** The number of trimmed entries that are not deleted yet. */
   get #trimmedCount(): number {
     return this.#entries.rankOf(bytesBehind(this.#trimmedId));
   }
@@ -177,7 +178,7 @@ export class Stream {
     return new ByteReader(record.value).varint();
   }
 
-  /** Blocks from that of the first entry to that of the last one. */
+  /** The number of blocks, from that of the first entry through that of the last one. */
   get blockCount(): number {
     const firstId = this.length === 0 ? 0n : this.firstId;
     return firstId === 0n ? 0 : this.#blockOf(this.topId) - this.#blockOf(firstId) + 1;
@@ -185,7 +186,7 @@ export class Stream {
 
   // Changing entries
 
-  /** The id must be greater than the last one. `blockEntries`: the most entries of a block; 0: any number. */
+  /** The id must be greater than the last one. `blockEntries` is the maximum number of entries in a block; 0 means no limit. */
   add({ id, fields }: StreamEntry, blockEntries = DEFAULT_LIMITS.streamBlockEntries): void {
     const sizeBytes = fields.reduce((sum, { length }) => sum + length + 1, 0);
     const isFull =
@@ -207,7 +208,7 @@ export class Stream {
     this.#block = { number: this.#block.number + 1, entries: 0, sizeBytes: 0 };
   }
 
-  /** False: there is no such entry. */
+  /** Returns whether the entry existed. */
   remove(id: StreamId): boolean {
     if (id <= this.#trimmedId || !this.#entries.remove(idBytes(id))) return false;
     this.#collection.count--;
@@ -260,12 +261,12 @@ export class Stream {
     return this.#groups.size;
   }
 
-  /** Undefined: there is no such group. */
+  /** Returns undefined if the group does not exist. */
   group(name: Buffer): StreamGroup | undefined {
     return StreamGroup.find(this.#groups, this.#collection.section(OF_GROUPS), name);
   }
 
-  /** In the order of their names. */
+  /** Returns all groups, sorted by name. */
   groups(): StreamGroup[] {
     return this.#groups.names().map((name) => this.group(name)!);
   }

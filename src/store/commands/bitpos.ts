@@ -15,7 +15,7 @@ function parse(args: readonly Buffer[]): { readonly bit: 0 | 1; readonly range: 
   return range instanceof ErrorReply ? range : { bit, range };
 }
 
-/** -1: there is no such bit. */
+/** Returns the offset of the first such bit in the range, or -1. */
 function findBit(value: Buffer, bit: 0 | 1, { first, end }: BitRange): number {
   const withoutIt = bit === 1 ? 0 : 0xff;
   let offset = first;
@@ -53,7 +53,7 @@ export const bitpos: CommandDefinition = {
     const part = bitRangeIn(value, range);
     if (part === undefined) return -1;
     const found = findBit(value, bit, part);
-    // Without an end the value is followed by zeros.
+    // Without an `end` argument, the value counts as padded with zeros on the right.
     return found === -1 && bit === 0 && range.end === undefined ? part.end : found;
   },
 };

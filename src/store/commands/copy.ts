@@ -1,8 +1,8 @@
 /**
  * COPY source destination [DB index] [REPLACE]
  *
- * Departure: keys cannot be copied to another bucket, so the only valid index is that of the bucket itself. Elements that are not inline
- * are copied one by one.
+ * Unlike in Redis, keys cannot be copied to another bucket, so the only valid index is that of the bucket itself. Elements that
+ * are not inline are copied one by one.
  */
 import { levelOf } from '../../base/levels.js';
 import { type Integer, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
@@ -18,7 +18,7 @@ const NO_SUCH_DATABASE = ErrorReply.of('WRONG_ARGUMENTS', 'DB index is out of ra
 
 interface CopyOptions {
   replace: boolean;
-  /** The target bucket; undefined: the same bucket. */
+  /** The target bucket, or undefined for the same bucket. */
   bucketId: Integer | undefined;
 }
 

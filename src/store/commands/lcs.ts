@@ -1,8 +1,9 @@
 /**
  * LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]: the longest common subsequence of two values
  *
- * Uses the textbook's table: cell (i, j) has the length for the first i and the first j bytes. The path back from the last cell gives
- * the common bytes. IDX returns their ranges in both values, the last one first.
+ * Uses the textbook dynamic programming table: cell (i, j) holds the LCS length of the first i bytes of one value and the first j
+ * bytes of the other. The path back from the last cell gives the common bytes. IDX returns their ranges in both values, the last
+ * one first.
  */
 import { LIMITS } from '../../base/limits.js';
 import { clampToSafe, EMPTY, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
@@ -44,7 +45,7 @@ function parse(args: readonly Buffer[]): LcsOptions | ErrorReply {
   return options.length && options.indexes ? LENGTH_AND_INDEXES : options;
 }
 
-/** Equal bytes from `left` in the first value and `right` in the second. */
+/** A run of equal bytes, which starts at offset `left` in the first value and at `right` in the second. */
 interface Run {
   left: number;
   right: number;

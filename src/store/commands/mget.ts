@@ -24,7 +24,7 @@ export const mget: CommandDefinition = {
     const values: Reply[] = [];
     for (const key of args) {
       const record = context.keyspace.find(key);
-      // As in Redis, a collection has no value here.
+      // As in Redis, the reply for a collection is null.
       const isString = record !== undefined && typeOfStored(record.value) === 'string';
       values.push(isString ? stringUnder(context.keyspace, key, record) : null);
     }

@@ -1,8 +1,9 @@
 /**
  * OBJECT ENCODING | FREQ | IDLETIME | REFCOUNT key, OBJECT HELP
  *
- * Departure: the encoding follows from the value alone (in Redis also from its history), and the reference count is always 1. Idle time and
- * frequency are recorded only in buckets with bounds, whatever their policy; elsewhere the idle time is 0, and there is no frequency.
+ * Unlike in Redis, the encoding follows from the value alone (in Redis also from its history), and the reference count is
+ * always 1. Idle time and frequency are recorded only in buckets with memory or idle limits, whatever their policy; elsewhere
+ * the idle time is 0, and there is no frequency.
  */
 import { isWord, parseInteger, quotedWord, wrongArgumentCount } from '../arguments.js';
 import { encodingOfCollection } from '../collections/description.js';

@@ -1,7 +1,8 @@
 /**
  * quoin.count-keys -> the number of keys, the number of those with a TTL, and their mean TTL in milliseconds (INFO keyspace)
  *
- * No index of TTLs exists, so the last two come from a sample. A scan visits keys in the order of their hashes, which makes its first keys one.
+ * No index of TTLs exists, so the last two come from a sample. A scan visits keys in the order of their hashes, so its first keys
+ * are a random sample.
  */
 import { TOKEN_END } from '../../base/slots.js';
 import type { CommandDefinition } from '../command.js';

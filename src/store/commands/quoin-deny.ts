@@ -1,8 +1,8 @@
 /**
  * quoin.deny key -> OUT_OF_MEMORY
  *
- * Replaces a write in the log when its bucket has no room, with the same session and sequence: if an earlier leader has carried out the
- * write, its reply is returned instead. Only the leader knows how much room there is, so its decision is logged.
+ * Replaces a write in the log when its bucket is out of memory, with the same session and sequence: if an earlier leader has
+ * executed the write, its reply is returned instead. Only the leader knows how much memory is free, so its decision is logged.
  */
 import type { CommandDefinition } from '../command.js';
 import { ErrorReply } from '../reply.js';

@@ -4,9 +4,11 @@
  *   quoin.guard version
  *   quoin.effects routingKey [effects reply [script ...]]
  *
- * `quoin.guard` opens an entry that was built from a trial, and names the version that the log had reached then. `quoin.effects` takes the
- * place of a command with scripts. An empty reply was too large to be worth logging. Each script is a SHA-1, followed by the source
- * unless the group knows it. With the routing key alone the command is a *placeholder* for one that its session has already applied.
+ * `quoin.guard` opens an entry that was built from a trial, and names the version that the log had reached then. `quoin.effects`
+ * takes the
+ * place of a command with scripts. An empty `reply` means that the reply was too large to be worth logging. Each script is a
+ * SHA-1, followed by the source unless the group knows it. With only the routing key, the command is a *placeholder* for one that
+ * its session has already applied.
  */
 import { DecodeError } from '../../base/bytes.js';
 import type { CommandDefinition } from '../command.js';
@@ -17,13 +19,19 @@ import { EVERY_GROUP, ONE_KEY } from '../shapes.js';
 const HASH_BYTES = 20;
 const FIRST_SCRIPT = 3;
 
-/** Only the node that ran the script has its reply. It answers with that one instead. */
+/**
+ * The reply in place of one that was too large to log. Only the node that ran the script has the real reply, and it sends that
+ * instead.
+ */
 export const REPLY_NOT_LOGGED = ErrorReply.of(
   'OUTCOME_UNKNOWN',
   'this script has run before and has changed nothing; its reply was too large to be kept',
 );
 
-/** The reply to a command whose trial saw another state than the log has. It is for the replica alone, which tries the command again. */
+/**
+ * The reply to a command whose trial ran on a state that differs from the log's. It never reaches the client: the replica retries
+ * the command.
+ */
 export const TRIAL_OUTDATED = ErrorReply.of(
   'NOT_LEADER',
   'the log has changed since the trial of this command',
@@ -56,7 +64,7 @@ function decodeLoggedReply(bytes: Buffer): Reply {
     // The session keeps the reply, and must not keep the whole entry with it.
     return decodeReply(Buffer.from(bytes));
   } catch (error) {
-    // A script decides how deeply its reply is nested, so a reply that cannot be read must not stop the replica.
+    // A script controls how deeply its reply is nested, so a reply that cannot be decoded must not crash the replica.
     if (error instanceof DecodeError) return ErrorReply.of('WRONG_ARGUMENTS', 'reached lua stack limit');
     throw error;
   }

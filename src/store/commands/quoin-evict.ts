@@ -1,8 +1,8 @@
 /**
  * quoin.evict key version [key version ...] -> how many keys were removed
  *
- * Enforces a bucket's bounds: the leader proposes keys that were idle for too long, or the least used ones when memory is short. A key is
- * removed if it still has this version. The keys may be in any slots of one group; the first one decides the route.
+ * Enforces a bucket's limits: the leader proposes keys that were idle for too long, or the least used ones when memory is short.
+ * A key is removed if it still has this version. The keys may be in any slots of one group; the first one decides the route.
  */
 import { NOT_AN_INTEGER, parseCount, wrongArgumentCount } from '../arguments.js';
 import type { CommandDefinition } from '../command.js';

@@ -1,9 +1,10 @@
 /**
  * quoin.exec routingKey transaction -> the commands' replies, a null array when a watched key has changed, or LOCK_LOST
  *
- * The whole transaction is one command of the log, so no other command runs in between. If one command fails, its reply is the error, and
- * the others still run, as in Redis. Only a script that is ended by its limits undoes the whole transaction, which Redis would have carried out.
- * Watched keys are compared by version. A key that was absent must have been absent all the time.
+ * The whole transaction is one command of the log, so no other command runs in between. If one command fails, its reply is the
+ * error, and
+ * the others still run, as in Redis. Only a script that is ended by its limits undoes the whole transaction, which Redis would
+ * have executed. Watched keys are compared by version. A key that was absent must have stayed absent throughout.
  */
 import { Refusal } from '../collections/refusal.js';
 import type { CommandDefinition, GroupControl } from '../command.js';
@@ -15,7 +16,7 @@ import { allOrNothing, FREE } from '../undo-list.js';
 import { quoinEval } from './quoin-eval.js';
 import { quoinEvalRo } from './quoin-eval-ro.js';
 
-/** Throws `Refusal` when a script does too much. */
+/** Throws `Refusal` when a script exceeds its limits. */
 function runAll(control: GroupControl, commands: DecodedTransaction['commands']): Reply[] {
   return commands.map(({ bucketId, commandId, args }, position) => {
     const reply = control.execute(bucketId, commandId, args, position);

@@ -1,8 +1,8 @@
 /**
  * quoin.list cursor prefix limit -> [nextCursor, keys]; nextCursor 0: done
  *
- * Returns at most `limit` keys, or more if several have the same token. It returns fewer keys or none, with a cursor, after many keys
- * without a match or when the keys are large.
+ * Returns at most `limit` keys, or more if several have the same key hash. It returns fewer keys or none, with a cursor, after
+ * many keys without a match or when the keys are large.
  */
 import { LIMITS } from '../../base/limits.js';
 import { NOT_AN_INTEGER, parseCount } from '../arguments.js';

@@ -1,4 +1,4 @@
-/** quoin.load-script source -> its SHA-1 (SCRIPT LOAD). The state machine notes the source, as it does for scripts that run. */
+/** quoin.load-script source -> its SHA-1 (SCRIPT LOAD). The state machine stores the source, as it does for scripts that run. */
 import type { CommandDefinition } from '../command.js';
 import { hashOf } from '../scripts/sources.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';

@@ -1,5 +1,6 @@
 /**
- * quoin.lock queue token leaseMs -> [token, 0] for the holder, [token, lease in front, ms until it ends] for others, or LOCK_LOST
+ * quoin.lock queue token leaseMs -> [token, 0] for the holder, [token, key of the lease ahead, ms until it ends] for waiters, or
+ * LOCK_LOST
  *
  * Joins the queue of a lock (token 0), or renews the lease of a token. See `../locks.ts`.
  */

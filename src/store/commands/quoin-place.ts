@@ -1,11 +1,12 @@
 /**
  * QUOIN.PLACE key element [value unix-time-milliseconds] -> OK
  *
- * Puts a record of a backup in place as it was stored, or removes it when there is no value. `element` is empty for the record of the key
- * itself. Otherwise it is the key of an element without its slot (`collections/element-keys.ts`), and `key` any key of that slot.
+ * Writes a record from a backup exactly as it was stored, or removes it when there is no value. `element` is empty for the record
+ * of the key itself. Otherwise it is the key of an element without its slot (`collections/element-keys.ts`), and `key` any key of
+ * that slot.
  *
- * Restores of earlier versions send the records of a collection in any order, so neither the head nor its elements look at each other here. Strings in
- * pieces are restored by SET and inline collections by RESTORE, so their records are refused.
+ * Restores of earlier versions send the records of a collection in any order, so metadata and elements are not checked against
+ * each other here. Chunked strings are restored by SET and inline collections by RESTORE, so their records are rejected.
  */
 import { DecodeError } from '../../base/bytes.js';
 import { SPREAD, slotPrefix } from '../../base/key-places.js';
@@ -79,7 +80,7 @@ export const quoinPlace: CommandDefinition = {
     if (piecesIn(keyspace.find(key!)?.value ?? NOTHING) !== undefined) keyspace.remove(key!);
     if (value !== undefined) keyspace.putStored(key!, value, parseCount(expiry)!);
     else {
-      // Without the head of a collection, its elements stay: another key may have them by now.
+      // Overwrite the metadata first, so that the removal leaves the elements alone: they may belong to another key by now.
       keyspace.putStored(key!, NOTHING, 0);
       keyspace.remove(key!);
     }

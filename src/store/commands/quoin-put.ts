@@ -10,7 +10,7 @@ import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
 const BAD_TTL = ErrorReply.of('WRONG_ARGUMENTS', 'ttl is out of range');
-/** Longest time to live: sums with the time of any clock are still exact. */
+/** The maximum TTL, small enough that adding it to any clock time stays exact. */
 const MAX_TTL_MS = 2 ** 52;
 
 function parseTtl(text: Buffer): number | ErrorReply {

@@ -1,4 +1,4 @@
-/** quoin.range: the first keys of a range, in order, of those that this group has (see `range-query.ts`) */
+/** quoin.range: the first of this group's keys in a range, in order (see `range-query.ts`) */
 import { isInRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { TOKEN_END } from '../../base/slots.js';
@@ -17,7 +17,7 @@ import { ErrorReply } from '../reply.js';
 import { AT_CURSOR } from '../shapes.js';
 
 interface FoundKeys {
-  /** Where the walk over all keys goes on. */
+  /** The key hash at which the scan over all keys continues. */
   readonly token: number;
   readonly page: RangePage<RangeEntry>;
 }
@@ -30,7 +30,7 @@ function entryOf(key: Buffer, version: number): RangeEntry {
   return { key, version, value: undefined, sizeBytes: key.length };
 }
 
-/** Reads the keys where they are in order. Undefined: they are not. */
+/** Reads the keys from an ordered index. Returns undefined if the bucket has none. */
 function readInOrder(keyspace: KeySpace, query: RangeQuery): FoundKeys | undefined {
   const page = pageFor(query);
   let left = LIMITS.maxScanKeys;
@@ -42,7 +42,7 @@ function readInOrder(keyspace: KeySpace, query: RangeQuery): FoundKeys | undefin
   return isKnown === true ? { token: TOKEN_END, page } : undefined;
 }
 
-/** Finds the keys among some thousands in the order of their hashes. */
+/** Scans a few thousand keys in hash order, and collects those in the range. */
 function search(keyspace: KeySpace, query: RangeQuery): FoundKeys {
   const page = pageFor(query);
   const token = walk(keyspace, query.token, LIMITS.maxScanKeys, (key, version) => {
@@ -52,7 +52,7 @@ function search(keyspace: KeySpace, query: RangeQuery): FoundKeys {
   return { token, page };
 }
 
-/** Reads the values of the keys that were found, as far as a page has room for them. */
+/** Reads the values of the keys that were found, up to the size limit of a page. */
 function readValues(keyspace: KeySpace, { page }: FoundKeys): Pick<RangeAnswer, 'next' | 'entries'> {
   const entries: RangeEntry[] = [];
   let totalBytes = 0;

@@ -1,4 +1,7 @@
-/** quoin.size key -> the length of the value in bytes, of a collection about, or null when there is none (MEMORY USAGE) */
+/**
+ * quoin.size key -> the length of the value in bytes (an estimate for a collection), or null if the key does not exist (MEMORY
+ * USAGE)
+ */
 import { sizeOfCollection } from '../collections/description.js';
 import { headIn, piecesIn } from '../collections/stored-value.js';
 import type { CommandDefinition } from '../command.js';

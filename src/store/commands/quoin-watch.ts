@@ -1,5 +1,5 @@
 /**
- * quoin.watch key -> the version of the live key, or `-position` for an absent key, with the position of the group's log (WATCH)
+ * quoin.watch key -> the version of the live key, or for an absent key the negated position of the group's log (WATCH)
  *
  * The position is at least 1, and no later write has a lower version.
  */

@@ -1,6 +1,7 @@
 /**
- * RANDOMKEY. Each group chooses a slot by its number of keys, and then one of the keys that follow a random token of that slot.
- * Level 1 takes the first key after a random token of the whole ring, which is nearly always the same where keys share a slot.
+ * RANDOMKEY. Each group chooses a slot, weighted by its number of keys, and then one of the keys that follow a random key hash in
+ * that slot. Level 1 takes the first key after a random hash of the whole ring, which is nearly always the same key where keys
+ * share a slot.
  */
 
 import { levelOf } from '../../base/levels.js';
@@ -16,13 +17,16 @@ import { Dice } from '../collections/picks.js';
 import type { CommandDefinition, KeySpace } from '../command.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
 
-/** The gaps between tokens differ, so the first key after a random token is not a fair choice. A choice among this many nearly is. */
+/**
+ * The gaps between key hashes differ, so the first key after a random hash is a biased choice. A choice among this many keys is
+ * nearly fair.
+ */
 const SAMPLE_KEYS = 32;
 
 /** Replies are merged outside the state machine, so replicas need not agree on this sequence. */
 const mergeDice = new Dice(0);
 
-/** Returns up to `limit` keys of a range of tokens, from `start` on and wrapping around. */
+/** Returns up to `limit` keys of a range of key hashes, beginning at `start` and wrapping around. */
 function sampleKeys(keyspace: KeySpace, from: number, start: number, to: number, limit: number): Buffer[] {
   const keys: Buffer[] = [];
   const take = (_token: number, key: Buffer): boolean => keys.push(Buffer.from(key)) < limit;

@@ -89,7 +89,7 @@ export const restore: CommandDefinition = {
     const tooLong = levelOf(context) >= FULL_DUMPS_LEVEL ? refusalOfNames(listNames(value)) : undefined;
     if (tooLong !== undefined) return tooLong;
     keyspace.remove(key);
-    // As in Redis, what has expired is not stored.
+    // As in Redis, a key that has already expired is not stored.
     if (at === 0 || at > nowMs) storeValue(context, key, value, at);
     return OK;
   },

@@ -15,7 +15,7 @@ interface ScanOptions {
   token: number;
   pattern: Buffer | undefined;
   count: number;
-  /** Undefined: keys of all types are wanted. */
+  /** Undefined matches keys of all types. */
   type: Buffer | undefined;
 }
 

@@ -1,9 +1,11 @@
 /**
- * SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] [STORE destination], and SORT_RO, which has no STORE.
+ * SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] [STORE destination], and SORT_RO, which has no
+ * STORE.
  *
  * Patterns name other keys, so they need a bucket whose keys live together, and a user who may read all keys.
  *
- * Departures: ALPHA compares bytes, as Redis does in the C locale. Elements with equal weights under ALPHA keep their order.
+ * Differences from Redis: ALPHA compares bytes, as Redis does in the C locale. Elements with equal weights under ALPHA keep their
+ * order.
  */
 
 import { LIMITS } from '../../base/limits.js';
@@ -30,26 +32,26 @@ const TOO_LARGE = new Refusal(
     `the patterns of a SORT read up to ${LIMITS.maxCombinedBytes} bytes; use LIMIT or fewer patterns`,
   ),
 );
-/** What a look-up counts against that limit besides its value. */
+/** The bytes that each lookup counts against `maxCombinedBytes`, in addition to its pattern and value. */
 const BYTES_OF_LOOK_UP = 128;
 const ITSELF = Buffer.from('#');
 
 interface Sorting {
-  /** Undefined: the elements are their own weights. */
+  /** The BY pattern. If it is undefined, the elements are their own weights. */
   by?: Buffer;
   /** False after a BY pattern without `*`. */
   isSorted: boolean;
   offset: number;
-  /** Negative: all. */
+  /** The count of LIMIT. A negative count means all. */
   count: number;
   readonly gets: Buffer[];
   isDescending: boolean;
   isAlpha: boolean;
-  /** Index of the destination. */
+  /** The index of the destination key among the arguments. */
   storeAt?: number;
 }
 
-/** Notes the option at this index, which has a value. Returns the number of its words. */
+/** Parses the option at index `at`, which takes a value, into `sorting`. Returns the number of arguments consumed. */
 function readOption(
   sorting: Sorting,
   args: readonly Buffer[],
@@ -100,7 +102,7 @@ function typeOfKey(keyspace: KeySpace, key: Buffer): ValueType | undefined {
   return record && typeOfStored(record.value);
 }
 
-/** Reads what patterns name: `weight_*` a string, `user_*->age` a field of a hash, `#` the element itself. */
+/** Resolves patterns: `weight_*` names a string, `user_*->age` a field of a hash, and `#` the element itself. */
 class Patterns {
   readonly #keyspace: KeySpace;
   #readBytes = 0;
@@ -109,7 +111,7 @@ class Patterns {
     this.#keyspace = keyspace;
   }
 
-  /** Null: there is no such value. */
+  /** Returns null if there is no such value. */
   valueOf(pattern: Buffer, element: Buffer): Buffer | null {
     const value = pattern.equals(ITSELF) ? element : this.#lookUp(pattern, element);
     this.#readBytes += BYTES_OF_LOOK_UP + pattern.length + (value?.length ?? 0);
@@ -188,7 +190,7 @@ function chosenElements(keyspace: KeySpace, key: Buffer, sorting: Sorting, patte
   let elements: Buffer[];
   if (type === 'set') {
     elements = MemberSet.find(keyspace, key)!.all();
-    // A set has no order of its own. It gets that of its bytes, as it does in Redis for STORE and in scripts.
+    // A set has no order of its own, so it is sorted by bytes, as Redis does for STORE and in scripts.
     if (!isSorted)
       elements.sort((one, other) => (sorting.isDescending ? other.compare(one) : one.compare(other)));
   } else if (type === 'list' || type === 'zset') {

@@ -1,4 +1,4 @@
-/** TOUCH key [key ...]: like EXISTS, but counts as a use of the keys (relevant in buckets with bounds). */
+/** TOUCH key [key ...]: like EXISTS, but counts as a use of the keys (relevant in buckets with memory or idle limits). */
 import type { CommandDefinition } from '../command.js';
 import { exists } from './exists.js';
 

@@ -1,5 +1,5 @@
 /**
- * The pops that wait. Each runs a command that does not wait, and says what it waits for (`../waiting.ts`).
+ * The blocking pops. Each runs its non-blocking counterpart, and declares what it waits for (`../waiting.ts`).
  *
  *   BLPOP, BRPOP, BZPOPMIN, BZPOPMAX   key [key ...] timeout
  *   BLMOVE, BRPOPLPUSH                 the arguments of LMOVE and RPOPLPUSH, then the timeout

@@ -27,7 +27,10 @@ export function readIntegerText(bytes: Buffer): Buffer {
   );
 }
 
-/** Each entry of a listpack is followed by its length, in this many groups of 7 bits. Redis takes a third and each further group one length early. */
+/**
+ * Returns the number of 7-bit groups in the length that follows each listpack entry. From the third group on, Redis adds a group
+ * one length earlier than necessary.
+ */
 export function backLengthBytes(length: number): number {
   if (length < 2 ** 7) return 1;
   if (length < 2 ** 14 - 1) return 2;

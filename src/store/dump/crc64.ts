@@ -19,7 +19,7 @@ for (let byte = 0; byte < 256; byte++) {
   lowTable[byte] = low;
 }
 
-/** The checksum as it follows the bytes: little-endian. `previous` is the checksum of the bytes before these. */
+/** Returns the checksum as it is stored after the data: little-endian. `previous` is the checksum of the preceding bytes. */
 export function crc64(bytes: Buffer, previous?: Buffer): Buffer {
   let high = previous?.readInt32LE(4) ?? 0;
   let low = previous?.readInt32LE() ?? 0;

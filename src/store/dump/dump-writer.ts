@@ -57,7 +57,7 @@ export function encodeListpack(items: readonly (Buffer | bigint)[]): Buffer {
     const start = writer.lengthBytes;
     writeListpackItem(writer, item);
     const length = writer.lengthBytes - start;
-    // It is read from its end: every group of 7 bits but the highest says that another one precedes it.
+    // The length is read backwards: every 7-bit group but the highest has a flag that says that another one precedes it.
     const groups = backLengthBytes(length);
     for (let group = groups - 1; group >= 0; group--)
       writer.u8(((length >>> (7 * group)) & 0x7f) | (group === groups - 1 ? 0 : 0x80));

@@ -124,7 +124,7 @@ function check(condition: boolean, what: string): asserts condition {
   if (!condition) throw new DecodeError(`a stream has ${what}`);
 }
 
-/** The items of one listpack, from first to last. */
+/** A cursor over the items of one listpack. */
 class Items {
   readonly #items: readonly Buffer[];
   #at = 0;

@@ -1,9 +1,9 @@
-/** The bytes of changes, in messages between nodes and in histories on disk. */
+/** Encodes changes for messages between nodes and for histories on disk. */
 import { buffer, type Codec, oneOf, record, varint } from '../../base/codec.js';
 import type { Adoption } from './change-feed.js';
 import { CHANGE_TYPES, type Change, omitValue } from './change-history.js';
 
-/** Bytes of their own, because they may wait for a watcher longer than the message is kept. */
+/** Copies the bytes when decoding, because a change may wait for a watcher longer than its message is kept. */
 const kept: Codec<Buffer> = { ...buffer, read: (reader) => Buffer.from(reader.bytes()) };
 
 export const change: Codec<Change> = record<Omit<Change, 'isValueOmitted'>>({
@@ -21,7 +21,7 @@ export const adoption: Codec<Adoption> = record({ version: varint, giver: varint
 /** The level from which changes can be sent and stored without their values. */
 export const OMITTED_VALUES_LEVEL = 2;
 
-/** Returns the indexes of such changes, or undefined when there are none. */
+/** Returns the indexes of the changes whose values are omitted, or undefined if there are none. */
 export function listOmitted(changes: readonly Change[]): readonly number[] | undefined {
   if (!changes.some(({ isValueOmitted }) => isValueOmitted)) return undefined;
   return changes.flatMap(({ isValueOmitted }, index) => (isValueOmitted === true ? [index] : []));

@@ -3,18 +3,19 @@
  * their effects, so the state machine notes each effect here. A bucket that is not watched has no history and costs nothing.
  *
  * A position is the term of an entry and a version: everything up to this version has been read. Replicas with the same term at a
- * version have the same changes up to it, also where a new primary lacks the end of the previous one's log: there the version lies
- * behind the end of its term, and the reader must begin again. Source: KIP-101 of Apache Kafka (leader epochs).
+ * version have the same changes up to it, also where a new primary lacks the end of the previous one's log: there the version
+ * lies beyond the end of its term, and the reader must begin again. Source: KIP-101 of Apache Kafka (leader epochs).
  *
- * When slots come from another group, their changes continue here (`Adoption`). A reader of both groups first reads the other one up
- * to the named version.
+ * When slots are imported from another group, their changes continue here (`Adoption`). A reader of both groups first reads the
+ * other one up to the named version.
  *
- * A replica that has just got its state does not know yet which buckets are watched, so for a while it keeps the changes of all of them
+ * A replica that has just got its state does not know yet which buckets are watched, so for a while it keeps the changes of all
+ * of them
  * (`keepAll`). Members can therefore be restarted or replaced in quick succession.
  *
  * Invariants:
  * - a history has all changes above its `since`. A replica that skips a command, because the slot is missing here or already
- *   reflects it, begins its histories again;
+ *   reflects it, restarts its histories;
  * - the histories in memory share `LIMITS.maxChangeHistoryBytes`, and exceed it only within the node's `HistoryBudget`.
  */
 import { crc32 } from 'node:zlib';
@@ -34,12 +35,12 @@ export interface LogPosition {
   readonly version: number;
 }
 
-/** Slots have come from another group. */
+/** Records an import of slots from another group, the source (`giver`). */
 export interface Adoption {
   /** The version of the entry in this group's log. */
   readonly version: number;
   readonly giver: number;
-  /** The giver's changes of the slots have versions below this one. */
+  /** The source group's changes to the slots have versions below this one. */
   readonly givenVersion: number;
 }
 
@@ -55,13 +56,13 @@ export type Unreadable = 'behind' | 'gone';
 
 interface ReadOptions {
   readonly findValue?: FindValue;
-  /** The reader takes changes without their values. Default: such changes count as gone. */
+  /** Whether the reader accepts changes without their values. By default such changes make the read return `gone`. */
   readonly takesOmittedValues?: boolean;
 }
 
 export interface Term {
   readonly term: number;
-  /** The version that the log had reached before. */
+  /** The version that the log had reached when the term began. */
   readonly from: number;
 }
 
@@ -71,7 +72,7 @@ interface HistoryPlace {
   readonly logNumber: number;
 }
 
-/** Is told which keys change, without their values. It needs no history. */
+/** A listener that is told which keys change, without their values. It needs no history. */
 export interface KeyListener {
   keyChanged(token: number): void;
   /** Any key may have changed. */
@@ -80,7 +81,7 @@ export interface KeyListener {
 
 const MOST_TERMS = 1024;
 const MOST_ADOPTIONS = 1024;
-/** Calls of `age` for which `keepAll` holds. Nodes with watchers ask all members several times within that time. */
+/** How many calls of `age` (one per second) `keepAll` lasts. Nodes with watchers contact all members several times within that time. */
 const KEEP_ALL_SECONDS = 30;
 
 function isWhole({ changes }: HistoryPart): boolean {
@@ -90,25 +91,25 @@ function isWhole({ changes }: HistoryPart): boolean {
 export class ChangeFeed {
   expiredKeys = 0;
   evictedKeys = 0;
-  /** False: there is no history, so changes need not be noted. */
+  /** Whether any history is kept. If not, changes need not be recorded. */
   isKept = false;
   listener: KeyListener | undefined;
   readonly #reached: () => number;
-  /** Of watched buckets, in memory. */
+  /** The in-memory histories of watched buckets, by bucket id. */
   readonly #histories = new Map<number, ChangeHistory>();
-  /** Of buckets that keep one, on disk. */
+  /** The on-disk histories of buckets that keep one, by bucket id. */
   readonly #stored = new Map<number, StoredHistory>();
   readonly #disk: HistoryPlace | undefined;
   #term = -1;
   #terms: Term[] = [];
   #adoptions: Adoption[] = [];
-  /** Later adoptions are known. */
+  /** `#adoptions` has all slot imports above this version. */
   #adoptionsSince = 0;
-  /** Present while all buckets are kept. A bucket without a history has had no change above `since`. */
+  /** Set while the changes of all buckets are kept (`keepAll`). A bucket without a history has had no change above `since`. */
   #all: { since: number; secondsLeft: number } | undefined;
   #budget: HistoryBudget | undefined;
 
-  /** `reached`: the version that the log has reached. All versions in later entries are above it. */
+  /** `reached` returns the version that the log has reached. All versions in later entries are above it. */
   constructor(reached: () => number, disk?: HistoryPlace) {
     this.#reached = reached;
     this.#disk = disk;
@@ -192,7 +193,7 @@ export class ChangeFeed {
     else if (type === 'evict') this.evictedKeys++;
   }
 
-  /** Many keys were removed at once: readers begin again. */
+  /** Called when many keys were removed at once. Readers must start over. */
   cleared(bucketId: number): void {
     this.listener?.allChanged();
     this.#stored.get(bucketId)?.restart(this.#reached());
@@ -207,7 +208,7 @@ export class ChangeFeed {
     return (this.#histories.get(bucketId)?.clearedAt ?? 0) > version;
   }
 
-  /** This replica has skipped a command or a part of it. */
+  /** Called when this replica has skipped all or part of a command. Restarts all histories. */
   missed(): void {
     if (!this.isKept) return;
     if (this.#all !== undefined) this.#all.since = this.#reached();
@@ -215,7 +216,10 @@ export class ChangeFeed {
     for (const history of this.#stored.values()) history.restart(this.#reached());
   }
 
-  /** Called before an entry that brings slots raises the version. `giver` is undefined in logs of earlier versions of Quoin. */
+  /**
+   * Called before an entry that imports slots raises the version. `giver`, the source group, is undefined in logs of earlier
+   * versions of Quoin.
+   */
   adopted(giver: number | undefined, givenVersion: number): void {
     const version = this.#reached();
     this.listener?.allChanged();
@@ -224,7 +228,7 @@ export class ChangeFeed {
     if (this.#adoptions.length > MOST_ADOPTIONS) this.#adoptionsSince = this.#adoptions.shift()!.version;
   }
 
-  /** The state of another moment has replaced the present one. */
+  /** Called when a snapshot has replaced the current state. */
   restart(): void {
     this.#term = -1;
     this.#terms = [];
@@ -250,7 +254,7 @@ export class ChangeFeed {
     this.#noteKept();
   }
 
-  /** Called every second. Ends the histories that were not asked for since `usedSinceMs`. */
+  /** Called every second. Drops the histories that have not been requested since `usedSinceMs`. */
   age(usedSinceMs: number): void {
     if (this.#all !== undefined && --this.#all.secondsLeft === 0) this.#all = undefined;
     for (const [bucketId, history] of this.#histories) {
@@ -285,12 +289,12 @@ export class ChangeFeed {
     this.#noteKept();
   }
 
-  /** The group has left this node. */
+  /** Called when this node no longer belongs to the group. Ends its histories on disk. */
   release(): void {
     for (const bucketId of [...this.#stored.keys()]) this.unstore(bucketId);
   }
 
-  /** Called when the present state is about to be stored, with its head. */
+  /** Called when the current state is about to be stored. `head` is its snapshot metadata. */
   mark(head: Buffer): void {
     if (this.#stored.size === 0) return;
     const mark = {
@@ -303,7 +307,7 @@ export class ChangeFeed {
     for (const history of this.#stored.values()) history.mark(mark);
   }
 
-  /** The node has started, and has restored the state with this head. */
+  /** Called at startup, after the node has restored the state whose snapshot metadata is `head`. */
   resume(buckets: Iterable<BucketDescription>, head: Buffer): void {
     for (const bucket of buckets) {
       this.store(bucket);
@@ -316,7 +320,7 @@ export class ChangeFeed {
     }
   }
 
-  /** The present end of the log, with the latest adoption from each group. */
+  /** Returns the current end of the log, with the latest slot import from each group. */
   end(): ChangesRead {
     const latest = new Map(this.#adoptions.map((adoption) => [adoption.giver, adoption]));
     return {
@@ -337,7 +341,7 @@ export class ChangeFeed {
     );
   }
 
-  /** Returns whether the log has gone on since the position, with or without changes. */
+  /** Returns whether the log has advanced since the position, with or without changes. */
   hasMovedSince({ term, version }: LogPosition): boolean {
     return this.#term > term || this.#reached() > version;
   }

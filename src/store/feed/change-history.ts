@@ -24,7 +24,7 @@ export interface Change {
   readonly version: number;
   /** By the clock of the log; 0: the key does not expire, or is gone. */
   readonly expiresAtMs: number;
-  /** The command that has made the change; 0: unknown, because this is the present state. */
+  /** The command that made the change; 0 if unknown, because the change is part of a snapshot of the current state. */
   readonly commandId: number;
   /** The value of this put was too large to keep, and `value` is empty. */
   readonly isValueOmitted?: boolean;
@@ -32,7 +32,7 @@ export interface Change {
 
 export interface HistoryPart {
   readonly changes: readonly Change[];
-  /** False: more follow. */
+  /** Whether these are all changes in the requested range. If false, more follow. */
   readonly isAll: boolean;
 }
 
@@ -77,7 +77,7 @@ export class ChangeHistory {
   since: number;
   /** The version of the last command that emptied the bucket. */
   clearedAt = 0;
-  /** When the history was last asked for; undefined: never. */
+  /** When the history was last requested; undefined if never. */
   usedAtMs: number | undefined;
   /** The limit for the changes, and separately for their large values. */
   #maxBytes: number = LIMITS.maxChangeHistoryBytes;
@@ -88,7 +88,7 @@ export class ChangeHistory {
   #first = 0;
   /** No change before this position has a large value. */
   #firstValue = 0;
-  /** For each interval between calls of `age`, the newest first: readers may need the changes above this version. */
+  /** For each interval between calls of `age`, newest first, the version above which readers may still need the changes. */
   readonly #needed: number[] = [];
   #changesNeededAbove = Number.POSITIVE_INFINITY;
   #valuesNeededAbove = Number.POSITIVE_INFINITY;
@@ -150,7 +150,7 @@ export class ChangeHistory {
     return before - measure();
   }
 
-  /** There must be a change with a large value. */
+  /** Returns the oldest change with a large value. There must be one. */
   #findOldestValue(): Change {
     while (!hasLargeValue(this.#changes[this.#firstValue]!)) this.#firstValue++;
     return this.#changes[this.#firstValue]!;

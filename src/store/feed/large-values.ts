@@ -12,7 +12,7 @@ import {
 /** Returns the value of a put if the key still has its version. */
 export type FindValue = (change: Change) => Buffer | undefined;
 
-/** The result may end earlier than `part`, but never within a version. */
+/** Fills in omitted values where possible. The result may end earlier than `part`, but never in the middle of a version. */
 export function fillValues(part: HistoryPart, maxBytes: number, findValue?: FindValue): HistoryPart {
   const { changes } = part;
   if (!changes.some((change) => change.isValueOmitted === true || hasLargeValue(change))) return part;

@@ -1,6 +1,6 @@
 /**
- * Reads the records of a bucket as of the last applied entry, part by part in the order of tokens. Watchers begin with them when the
- * history does not reach back to their position.
+ * Reads a snapshot of a bucket's records as of the last applied entry, in chunks ordered by key hash (token). Watchers start from
+ * it when the history does not reach back to their position.
  */
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../base/slots.js';
 import { RecordDamaged } from '../../engine/damage.js';
@@ -10,12 +10,12 @@ import { type Change, sizeOfChange } from './change-history.js';
 
 export interface PresentRecords {
   readonly records: readonly Change[];
-  /** There are no further records before this token. */
+  /** The key hash at which to continue. There are no further records before it. */
   readonly nextToken: number;
 }
 
 export interface PresentRecordsOptions {
-  /** Undefined: the group's log has not opened the bucket, so it is empty. */
+  /** Undefined if the group's log has not opened the bucket, which is then empty. */
   readonly keyspace: BucketKeySpace | undefined;
   readonly fromToken: number;
   readonly maxBytes: number;
@@ -23,7 +23,7 @@ export interface PresentRecordsOptions {
   readonly isReadable: (slot: number) => boolean;
 }
 
-/** Keys that are looked up at a time: a slot may be as large as a bucket, and of large records few fit into one part. */
+/** Number of keys that are looked up at a time. A slot may be as large as a bucket, and only a few large records fit into one chunk. */
 const KEYS_AT_ONCE = 256;
 
 /** Returns undefined when another replica or group must be asked for the first slot. */
@@ -39,7 +39,7 @@ export function readPresentRecords(options: PresentRecordsOptions): PresentRecor
     for (let token = Math.max(fromToken, firstTokenOfSlot(slot)); token < end; ) {
       if (leftBytes <= 0) return { records, nextToken: token };
       const some = readSome(keyspace, token, end, leftBytes);
-      // Another replica has the record that is damaged here.
+      // A record is damaged here, so the read stops before it. Another replica can serve it.
       if (some === undefined) return records.length === 0 ? undefined : { records, nextToken: token };
       for (const record of some.records) leftBytes -= sizeOfChange(record);
       records.push(...some.records);
@@ -49,7 +49,10 @@ export function readPresentRecords(options: PresentRecordsOptions): PresentRecor
   return { records, nextToken: firstTokenOfSlot(slot) };
 }
 
-/** Reads the records of some keys. Keys of equal token are never separated. Returns undefined when one is damaged. */
+/**
+ * Reads the records of the next batch of keys. Keys with the same hash are never separated. Returns undefined if a record is
+ * damaged.
+ */
 function readSome(
   keyspace: BucketKeySpace,
   fromToken: number,

@@ -1,6 +1,6 @@
 /**
- * The histories that a node keeps on disk: for each group, one of every bucket that asks for it (`buckets[].history`). All members of a
- * group keep theirs, so a watcher can go on at any of them.
+ * The change histories that a node keeps on disk: one for each group and each bucket that enables it (`buckets[].history`). Every
+ * member of a group keeps its own, so a watcher can resume at any of them.
  */
 import { QuoinError } from '../../base/errors.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
@@ -21,9 +21,9 @@ export interface StoredHistoriesOptions {
   readonly owner: string;
 }
 
-/** By then the node has opened all that it needs. */
+/** Delay after the start before unused histories are removed. By then the node has opened all that it needs. */
 const TIDY_AFTER_MS = 60_000;
-/** A history takes this many files or more, because room is given back file by file. */
+/** A history is split into at least this many files, because disk space is reclaimed one file at a time. */
 const LEAST_FILES = 8;
 const LEAST_FILE_BYTES = 1024 * 1024;
 /** Recent changes are in memory anyway while a client watches. */
@@ -46,14 +46,17 @@ export class StoredHistories {
     this.#tidyAtMs = options.clock.monotonicMs() + TIDY_AFTER_MS;
   }
 
-  /** Takes the number of groups that share the room of a bucket, and the level of the cluster. */
+  /** Reads from the cluster map the number of groups that share a bucket's history budget, and the level of the cluster. */
   follow(map: { readonly groups: readonly { readonly id: number }[]; readonly level?: number }): void {
     const { groups, level = FIRST_LEVEL } = map;
     this.#level = level;
     this.#groupCount = Math.max(1, groups.filter(({ id }) => id !== 0).length);
   }
 
-  /** Returns the history of a bucket in a log, with what is left of earlier runs. Undefined: the disk does not take it. */
+  /**
+   * Returns the history of a bucket in a log, including what remains from earlier runs. Returns undefined if it cannot be opened
+   * on disk.
+   */
   open(logNumber: number, { id, slot, historyBytes = 0 }: BucketDescription): StoredHistory | undefined {
     const maxBytes = slot === undefined ? historyBytes / this.#groupCount : historyBytes;
     const name = `${logNumber}-${id}`;

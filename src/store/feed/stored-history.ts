@@ -1,16 +1,17 @@
 /**
- * The latest changes of one bucket in one group, on disk, for watchers that were away for long. It is a write-ahead log of its own
- * (`src/log`) with one group. Each entry has the changes of some moments, and as its term the version that the history reaches with it.
- * `docs/formats/history.md` describes the bytes.
+ * The latest changes of one bucket in one group, on disk, for watchers that were disconnected for a long time. It is a
+ * write-ahead log of its own (`src/log`) with one group. Each entry holds the changes of one or more versions, and its term is
+ * the version that the history reaches with it. `docs/formats/history.md` describes the bytes.
  *
- * After a restart the group's log is applied again from the last checkpoint on. So each checkpoint leaves a mark, which names the stored
- * state. The history continues behind the mark of the state that the node has restored; without one it begins again.
+ * After a restart the group's log is applied again from the last checkpoint on. So each checkpoint writes a mark that identifies
+ * the stored state. The history resumes after the mark of the state that the node has restored; without such a mark it starts
+ * over.
  *
  * Invariants:
  * - the history has every change whose version is above `since`, once;
  * - all changes of one version are in one entry;
  * - from level 2 on, a large value that would push out most other changes or overrun the disk is left out of its change;
- * - whatever fails or is damaged here costs history, and never data.
+ * - a failure or corruption here loses only history, never data.
  */
 import { ByteReader, DecodeError } from '../../base/bytes.js';
 import { type Codec, encode, fromLevel, listOf, optional, record, u32, varint } from '../../base/codec.js';
@@ -21,9 +22,9 @@ import { adoption, change, listOmitted, markOmitted, OMITTED_VALUES_LEVEL } from
 import type { Adoption, Term } from './change-feed.js';
 import { type Change, type HistoryPart, hasLargeValue, omitValue, sizeOfChange } from './change-history.js';
 
-/** What a feed knows besides the changes, when a state is stored. */
+/** The change feed's state, other than the changes themselves, at a checkpoint. */
 export interface HistoryMark {
-  /** CRC-32 of the state's head. */
+  /** CRC-32 of the snapshot metadata, which identifies the stored state. */
   readonly state: number;
   readonly version: number;
   readonly terms: readonly Term[];
@@ -55,7 +56,10 @@ const historyEntry = record<HistoryEntry>({
 /** The number of the only group in the log. */
 const GROUP = 1;
 const ENTRY_BYTES = 256 * 1024;
-/** The mark of the restored state is one of the last: a later one belongs to a checkpoint that was not completed. */
+/**
+ * How many marks `resume` searches from the end. The mark of the restored state is among the last, because any later one belongs
+ * to a checkpoint that was not completed.
+ */
 const MOST_MARKS = 8;
 
 export class StoredHistory {
@@ -66,11 +70,11 @@ export class StoredHistory {
   /** Changes for the next entry. */
   #gathered: Change[] = [];
   #gatheredBytes = 0;
-  /** The history began again at this version, and the log does not know it yet. */
+  /** The version at which the history was restarted, until `#beginAgain` has reset the log accordingly. */
   #restartedAt: number | undefined;
-  /** Entries that the disk has not taken yet. */
+  /** Size of the entries that have not been written to disk yet. */
   #unwrittenBytes = 0;
-  /** The disk is too slow or full, so changes are missing. The history begins again with a mark. */
+  /** Set when the disk is too slow or full, so that changes are missing. The history restarts at a later mark. */
   #isBehind = false;
 
   constructor(log: WriteAheadLog, maxBytes: number, level: () => number) {
@@ -80,7 +84,7 @@ export class StoredHistory {
     this.maxBytes = maxBytes;
   }
 
-  /** Infinite: there is no history at present. */
+  /** The version above which the history has every change. Infinity if there is currently no usable history. */
   get since(): number {
     if (this.#isBehind || this.#log.failure !== undefined) return Number.POSITIVE_INFINITY;
     return this.#restartedAt ?? Math.max(0, this.#entries.term(this.#entries.firstIndex() - 1));
@@ -101,7 +105,7 @@ export class StoredHistory {
     return length > this.maxBytes / 2 || waitingBytes > LIMITS.maxUnwrittenValueBytes;
   }
 
-  /** Returns whether `add` takes a change without its value. */
+  /** Whether `add` accepts a change without its value. */
   get takesOmittedValues(): boolean {
     return this.#level() >= OMITTED_VALUES_LEVEL;
   }
@@ -114,14 +118,14 @@ export class StoredHistory {
     this.#isBehind = false;
   }
 
-  /** Gives the room on the disk back. */
+  /** Discards the history and frees its disk space. */
   end(): void {
     this.restart(0);
     this.#beginAgain();
     this.#commit(0);
   }
 
-  /** Called when the present state is about to be stored. */
+  /** Writes a mark. Called when the current state is about to be checkpointed. */
   mark(mark: HistoryMark): void {
     if (this.#isBehind) {
       if (this.#unwrittenBytes > 0) return;
@@ -131,7 +135,7 @@ export class StoredHistory {
     this.#write(mark);
   }
 
-  /** Continues behind the mark of this state. Undefined: there is none. */
+  /** Resumes the history after the mark of this state, and returns the mark, or undefined if there is none. */
   resume(state: number): HistoryMark | undefined {
     let marks = 0;
     for (let index = this.#entries.lastIndex(); index >= this.#entries.firstIndex(); index--) {
@@ -139,7 +143,7 @@ export class StoredHistory {
       if (mark === undefined) continue;
       if (mark.state === state) {
         this.#restartedAt = undefined;
-        // What follows is applied again.
+        // Appending the mark's entry again truncates the entries after it, whose changes will be applied again.
         this.#log.append(GROUP, this.#entries.entries(index, index + 1, ENTRY_BYTES));
         this.#commit(0);
         return mark;
@@ -149,7 +153,7 @@ export class StoredHistory {
     return undefined;
   }
 
-  /** See `ChangeHistory.between`. Undefined: what was read is damaged, and is not part of the history any more. */
+  /** See `ChangeHistory.between`. Returns undefined if an entry is damaged, and drops the history up to that entry. */
   between(version: number, through: number, maxBytes: number): HistoryPart | undefined {
     this.#beginAgain();
     this.#write(undefined);
@@ -174,7 +178,7 @@ export class StoredHistory {
     return { changes, isAll: true };
   }
 
-  /** The first entry that reaches a higher version. */
+  /** Returns the index of the first entry that reaches a version above `version`. */
   #firstAbove(version: number): number {
     let from = this.#entries.firstIndex();
     let end = this.#entries.lastIndex() + 1;
@@ -186,7 +190,7 @@ export class StoredHistory {
     return from;
   }
 
-  /** Reads the beginning of an entry. Undefined: it is damaged, or what is read is not there. */
+  /** Decodes the beginning of an entry with `codec`. Returns undefined if the entry is damaged or lacks that value. */
   #read<Value>(index: number, codec: Codec<Value>): Value | undefined {
     try {
       const [entry] = this.#entries.entries(index, index + 1, ENTRY_BYTES);
@@ -212,7 +216,7 @@ export class StoredHistory {
     this.#commit(payload.length);
   }
 
-  /** Tells the log that the history has begun again. */
+  /** Resets the log if the history has been restarted. */
   #beginAgain(): void {
     if (this.#restartedAt !== undefined)
       this.#log.resetTo(GROUP, this.#entries.lastIndex(), this.#restartedAt);

@@ -1,11 +1,11 @@
 /**
- * Strings that have been put together from their pieces, for as long as something else holds them. Answers that have the same string
- * (MGET of one key, many readers) share one copy, as they do with a string that is stored whole.
+ * A weak cache of strings that were reassembled from their chunks. Replies that contain the same string (MGET repeating one key,
+ * many readers) share one copy, as they do for a string that is stored whole.
  */
 import { LIMITS } from '../../base/limits.js';
 
 export class JoinedStrings {
-  /** By the name of their pieces, the oldest first. `version`: of the head. */
+  /** Keyed by the key prefix of the string's chunks, oldest first. `version` is that of the string's metadata record. */
   readonly #strings = new Map<string, { readonly version: number; readonly value: WeakRef<Buffer> }>();
 
   find(name: string, version: number): Buffer | undefined {
@@ -20,7 +20,10 @@ export class JoinedStrings {
       this.#strings.delete(this.#strings.keys().next().value!);
   }
 
-  /** To be called when a piece changes. The version does not tell, because all commands of a transaction have the same. */
+  /**
+   * Must be called when a chunk changes. The version does not reveal such a change, because all commands of a transaction share
+   * one version.
+   */
   forget(name: string): void {
     this.#strings.delete(name);
   }

@@ -1,19 +1,21 @@
 /**
- * A command whose large arguments have come into the log before it, as the arguments of `quoin.with-pieces`:
+ * A command whose large arguments were written to the log in chunks before it. It is encoded as the arguments of
+ * `quoin.with-pieces`:
  *
  *   first    the command's first key, so that it is routed like the command
  *   second   command id varint | time ahead f64 | longest whole value varint | piece bytes varint | packed u8 | key number varint *
- *   further  the command's arguments. When they are packed: the head of one string, which has them as count varint | bytes *
+ *   further  the command's arguments. When they are packed: the metadata of one chunked string, which has them as count varint |
+ *   bytes *
  *
- * Each key number names a key of the command whose value is replaced by the head of its pieces. The time ahead is how far the log's
- * clock is ahead of the client's. The two sizes are in the entry because all replicas must cut a string in the same way.
+ * Each key number names a key of the command whose value is replaced by the metadata of its chunks. The time ahead is how far the
+ * log's clock is ahead of the client's. The two sizes are in the entry because all replicas must split a string in the same way.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import { type PiecesHead, piecesIn } from '../collections/stored-value.js';
 
 /** How the strings that a command writes are stored. */
 export interface Cutting {
-  /** Longer strings are stored in pieces. */
+  /** Longer strings are stored in chunks. */
   readonly maxWholeBytes: number;
   readonly pieceBytes: number;
 }
@@ -22,7 +24,7 @@ export interface PiecedCall extends Cutting {
   readonly commandId: number;
   readonly aheadMs: number;
   readonly isPacked: boolean;
-  /** The keys whose values are in pieces, by their numbers among the command's keys. */
+  /** The keys whose values are chunked, as indexes among the command's keys. */
   readonly keyNumbers: readonly number[];
 }
 
@@ -53,14 +55,14 @@ export function decodePiecedCall(bytes: Buffer): PiecedCall {
   return call;
 }
 
-/** Returns the head in an argument. Throws `DecodeError` when the argument is something else. */
+/** Returns the chunk metadata in an argument. Throws `DecodeError` if the argument is anything else. */
 export function headInArgument(argument: Buffer | undefined): PiecesHead {
   const head = argument && piecesIn(argument);
   if (head === undefined) throw new DecodeError('an argument is not the head of pieces');
   return head;
 }
 
-/** Room for a count or a length. */
+/** The maximum encoded size of a count or a length. */
 const VARINT_BYTES = 5;
 
 export function packArguments(args: readonly Buffer[]): Buffer {

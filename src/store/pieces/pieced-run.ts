@@ -1,8 +1,9 @@
 /**
- * Carries out `quoin.with-pieces`. The command inside runs as it always does. A value that it only stores is passed as the head of
- * its pieces, which are not read. Other arguments are put together first, and large strings that the command writes are cut again.
+ * Executes `quoin.with-pieces`. The wrapped command runs as usual. A value that it only stores is passed as the metadata of its
+ * chunks, which are not read. Other arguments are reassembled first, and large strings that the command writes are split into
+ * chunks again.
  *
- * Invariant: the command runs only if all its pieces are there. Afterwards each of them belongs to a key or is removed.
+ * Invariant: the command runs only if all its chunks are present. Afterwards each chunk either belongs to a key or is removed.
  */
 import { DecodeError } from '../../base/bytes.js';
 import { standIn } from '../collections/stored-value.js';
@@ -33,12 +34,12 @@ interface JoinedCommand {
   readonly call: PiecedCall;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
-  /** The string that had the arguments, if they were packed. */
+  /** The chunked string that held the arguments, if they were packed. */
   readonly packed: PiecedString | undefined;
   readonly values: readonly PiecedValue[];
 }
 
-/** Returns undefined when pieces are missing. Throws `DecodeError`. */
+/** Returns undefined if chunks are missing. Throws `DecodeError`. */
 export function joinCommand(keyspace: BucketKeySpace, words: readonly Buffer[]): JoinedCommand | undefined {
   const call = decodePiecedCall(words[1]!);
   const definition = commandById(call.commandId);

@@ -1,10 +1,10 @@
 /**
- * A large string that is stored in pieces (`docs/decisions/strings-in-pieces.md`). Its head is under the user's key, and each piece is an
- * element (`collections/element-keys.ts`) in section 1, named by its offset in the string (u32).
+ * A large string that is stored in chunks (`docs/decisions/strings-in-pieces.md`). Its metadata (`PiecesHead`) is under the
+ * user's key, and each chunk is an element (`collections/element-keys.ts`) in section 1, named by its offset in the string (u32).
  *
  * Invariants:
- * - all pieces of a head are present, and all but the last one have `pieceBytes`;
- * - pieces without a head have a left-over note, so they are removed when that expires.
+ * - all chunks that a key's metadata refers to are present, and all but the last have `pieceBytes` bytes;
+ * - chunks that no key refers to have a cleanup marker (`leftOverKey`), and are removed when it expires.
  */
 import { SPREAD } from '../../base/key-places.js';
 import {
@@ -32,7 +32,7 @@ const NOTHING = Buffer.alloc(0);
 
 const PIECE_MISSING = new Refusal(ErrorReply.of('VALUE_DAMAGED', 'a piece of the value is missing'));
 
-/** Returns where in its string the piece with this key begins. */
+/** Returns the offset in its string of the chunk with this key. */
 export function offsetOfPiece(elementKey: Buffer): number {
   return elementKey.readUInt32BE(elementKey.length - OFFSET_BYTES);
 }
@@ -52,14 +52,14 @@ export class PiecedString implements PiecesHead {
     this.pieceBytes = pieceBytes;
   }
 
-  /** The pieces that a head names in the slot of this key. */
+  /** Opens the chunked string that `head` describes, in the slot of this key. */
   static of(keyspace: KeySpace, key: Buffer, head: PiecesHead): PiecedString {
     const elements = keyspace.openElements?.();
     if (elements === undefined) throw NO_COLLECTIONS;
     return new PiecedString(elements, (keyspace.places ?? SPREAD).slotOf(key), head);
   }
 
-  /** Writes a value as new pieces in the slot of this key, and returns their head in its stored form. */
+  /** Writes a value as new chunks in the slot of this key, and returns their encoded metadata. */
   static cut(keyspace: KeySpace, key: Buffer, value: Buffer, pieceBytes: number): Buffer {
     const id = keyspace.openElements?.().newId((keyspace.places ?? SPREAD).slotOf(key));
     if (id === undefined) throw NO_COLLECTIONS;
@@ -80,7 +80,7 @@ export class PiecedString implements PiecesHead {
     return piece;
   }
 
-  /** Returns the bytes from one offset to before another, and reads only the pieces that have them. */
+  /** Returns the bytes in [from, to), reading only the chunks that contain them. */
   subarray(from: number, to: number): Buffer {
     const end = Math.min(to, this.length);
     if (from >= end) return NOTHING;
@@ -90,10 +90,10 @@ export class PiecedString implements PiecesHead {
     return bytes;
   }
 
-  /** `version`: of the head. */
+  /** Returns the whole string, from the cache if possible. `version` is that of the metadata record. */
   whole(version: number): Buffer {
     const { joined, isMetered } = this.#elements;
-    // A script pays for each piece that it reads, and must pay the same on every replica.
+    // Scripts bypass the cache: they are charged for each chunk read, and the charge must be the same on every replica.
     if (isMetered) return this.subarray(0, this.length);
     let value = joined.find(this.#name, version);
     if (value === undefined) {
@@ -107,7 +107,7 @@ export class PiecedString implements PiecesHead {
     return collectionPrefix(this.#slot, this.id).toString('latin1');
   }
 
-  /** Overwrites or appends bytes; a gap before them is filled with zeros. The caller stores the head afterwards. */
+  /** Overwrites or appends bytes; a gap before them is filled with zeros. The caller stores the metadata afterwards. */
   write(offset: number, bytes: Buffer): void {
     this.#elements.joined.forget(this.#name);
     const end = offset + bytes.length;
@@ -127,39 +127,39 @@ export class PiecedString implements PiecesHead {
     this.length = length;
   }
 
-  /** Removes all pieces. They are not read, and even the longest string has only some hundreds. */
+  /** Removes all chunks without reading them. Even the longest string has only a few hundred. */
   erase(): void {
     for (let at = 0; at < this.length; at += this.pieceBytes) this.#elements.erase(this.#keyAt(at));
   }
 
-  // While the pieces come through the log, and no key has their head yet
+  // Chunks that are still arriving through the log and do not belong to a key yet
 
   get #noteKey(): Buffer {
     return leftOverKey(collectionPrefix(this.#slot, this.id));
   }
 
-  /** Adds a piece. Unless a key gets the head by `keptUntilMs`, all pieces are removed. */
+  /** Adds a chunk. All chunks are removed unless a key takes ownership of them by `keptUntilMs`. */
   receive(offset: number, piece: Buffer, keptUntilMs: number): void {
     const key = this.#keyAt(offset);
-    // A late copy of a piece must not bring back the note of a string that a key has by now.
+    // A late duplicate of a chunk must not restore the cleanup marker of a string that a key already owns.
     if (this.#elements.has(key)) return;
     this.#elements.write(this.#noteKey, NOTHING, keptUntilMs);
     this.#elements.write(key, piece, 0);
   }
 
-  /** Whether all pieces have come, and no key has got them yet. */
+  /** Returns whether all chunks have arrived and no key owns them yet. */
   isReceived(): boolean {
     for (let at = 0; at < this.length; at += this.pieceBytes)
       if (!this.#elements.has(this.#keyAt(at))) return false;
     return this.#elements.has(this.#noteKey);
   }
 
-  /** A key has the head now, so the pieces stay. */
+  /** Removes the cleanup marker, because a key now owns the chunks. */
   keep(): void {
     this.#elements.erase(this.#noteKey);
   }
 
-  /** Removes the pieces, unless a key has got them. */
+  /** Removes the chunks, unless a key owns them. */
   discard(): void {
     if (this.#elements.erase(this.#noteKey)) this.erase();
   }
@@ -176,7 +176,7 @@ export function stringUnder(keyspace: KeySpace, key: Buffer, { value, version }:
   return head === undefined ? stringIn(value) : PiecedString.of(keyspace, key, head).whole(version);
 }
 
-/** Returns what lists of values and watches show of a key's record. */
+/** Returns the value that listings and watches show for a key's record. */
 export function shownUnder(keyspace: KeySpace, key: Buffer, record: StoredValue): Buffer {
   const head = piecesIn(record.value);
   if (head === undefined) return shownValue(record.value);
@@ -194,7 +194,7 @@ export interface FoundString {
   readonly expiresAtMs: number;
 }
 
-/** As `KeySpace.get`, but pieces are not read. */
+/** Like `KeySpace.get`, but does not read the chunks of a large string. */
 export function findString(keyspace: KeySpace, key: Buffer): FoundString | undefined {
   const record = keyspace.find(key);
   if (record === undefined) return undefined;

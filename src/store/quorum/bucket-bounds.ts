@@ -3,14 +3,14 @@
  * coldest when memory is short. Each replica decides for its own copy, and informs the others of removals (`takeNews`), so that
  * they do not bring the keys back, and of uses that only one of them has seen.
  *
- * Removed keys leave no tombstone. The mark of a deletion is never removed in this way, or the records that it hides on other
+ * Removed keys leave no tombstone. A tombstone is never removed in this way, or the records that it hides on other
  * replicas would reappear; it waits for the purge. A record whose time to live has ended may be removed: other replicas have it
  * with its expiry, so it can come back only as expired. Otherwise ended sessions would fill the bucket until the purge. An older
  * value, on a replica that missed both the newer one and its removal, is refused because of a bound for each slot
  * (`removal-bounds.ts`).
  *
- * Memory. Room is made before a live record is merged, so the bound holds at every moment and not only between turns. A record
- * that finds no room is refused, as it is without eviction. Tombstones are always accepted.
+ * Memory. Space is freed before a live record is merged, so the bound holds at every moment and not only between loop iterations.
+ * A record that does not fit is rejected, as it is without eviction. Tombstones are always accepted.
  *
  * Idle time. A read counts as a use only on the replica that serves it. So a replica informs the others of the first use in each
  * period, a sixteenth of the greatest idle time (rounded down to a power of two) on its own clock. A use on another replica is
@@ -24,7 +24,7 @@
  * within an eighth of the idle time, and the next removal comes a whole idle time later.
  *
  * Repair must not work against eviction. A repaired record of an absent key is refused when it was just removed here, and when
- * memory is short, unless another replica has reported its use. When a record finds no room its sender is informed: it removes it
+ * memory is short, unless another replica has reported its use. When a record does not fit, its sender is informed: it removes it
  * too if it is short of memory itself and the key is among its colder half. So replicas that are full of different keys become
  * equal instead of sending them on every round.
  *
@@ -44,30 +44,36 @@ import { RecentKeys } from './recent-keys.js';
 
 /** Uses are reported once in this share of the idle time. */
 const PERIODS_PER_LIFE = 16;
-/** For the least frequently used, the number of uses matters: it is reported every few seconds at least. */
+/** With LFU eviction the number of uses matters, so uses are reported at least every few seconds. */
 const MAX_LFU_PERIOD_MS = 4096;
 /** With fewer uses since it was written a key does not count as frequently used. A new key's count is 5. */
 const OFTEN_USED = 7;
-/** Removal continues this far below the line, as a share of the bound and in bytes, so that not every write needs a removal of its own. */
+/**
+ * Eviction continues this far below its threshold, as a fraction of the memory limit and at most `MAX_MARGIN_BYTES`, so that not
+ * every write triggers an eviction.
+ */
 const MARGIN = 1 / 1024;
 const MAX_MARGIN_BYTES = 64 * 1024;
-/** Keys examined for the room of one write: more than needed when all have the smallest size. */
+/**
+ * The minimum number of keys examined to free space for one write, on top of the number needed if all records had the smallest
+ * size.
+ */
 const LEAST_LOOKS = 64;
-/** Unused memory is searched for each time that this share of the bound was written. */
+/** The need for compaction is checked each time this fraction of the memory limit has been written. */
 const TIDY_SHARE = 1 / 256;
-/** Number of records moved together for it. */
+/** The number of records that one compaction step moves. */
 const TIDY_RECORDS = 1024;
-/** Keys that one turn removes beyond the needs of writes. */
+/** The maximum number of keys removed per loop iteration, beyond those that writes need to evict. */
 const KEYS_PER_TURN = 1024;
 
-/** Longer than any comparison of replicas that may have read a record before its removal. */
+/** How long a removal is remembered. It outlasts any replica comparison that may have read the record before its removal. */
 const REMOVAL_REMEMBERED_MS = 10_000;
-/** Some rounds of repair. */
+/** How long a use reported by another replica is remembered: several rounds of repair. */
 const USE_REMEMBERED_MS = 60_000;
 /** A replica that uses less than this share of its bound has no reason to remove records that do not fit on others. */
 const SHORT_OF_MEMORY = 0.75;
 
-/** Why another replica should remove a key: it was idle there, it was evicted, or its repair found no room. */
+/** Why another replica should remove a key: on the sender it was idle, was evicted, or did not fit when repair offered it. */
 export type RemovalReason = 'idle' | 'evicted' | 'no-room';
 
 /** Counters since the start, and the memory that is bounded. */
@@ -79,7 +85,7 @@ export interface BoundsStatistics {
   readonly obeyed: number;
 }
 
-/** Receives the news for the other replicas. */
+/** Receives the removals and uses to report to the other replicas. */
 export interface NewsVisitor {
   removed(reason: RemovalReason, key: Buffer, version: number): void;
   used(key: Buffer, frequency: number): void;
@@ -94,7 +100,7 @@ interface Removal {
 export interface BucketBoundsOptions {
   readonly engine: Engine;
   readonly policy: RetentionPolicy;
-  /** Removes a record, unless it is the mark of a deletion. */
+  /** Removes a record, unless it is a tombstone. */
   readonly remove: RemoveKey;
 }
 
@@ -106,11 +112,11 @@ export class BucketBounds {
   /** Absent keys whose use another replica has reported. */
   readonly #wanted = new RecentKeys(USE_REMEMBERED_MS);
   #maxIdleMs = 0;
-  /** Uses are reported once in each period; 0: they are not reported. */
+  /** The period in which at most one use of a key is reported, or 0 if uses are not reported. */
   #periodMs = 0;
   /** How long the least recently used key has been unused. */
   #oldestIdleMs = 0;
-  /** Bytes written since the last search for unused memory. */
+  /** Bytes written since the need for compaction was last checked. */
   #untidiedBytes = 0;
   #removed = 0;
   #obeyed = 0;
@@ -142,7 +148,7 @@ export class BucketBounds {
     this.#choosePeriod();
   }
 
-  /** Sets the clocks for the following calls. Needed before any call that uses keys; once in a turn is sufficient. */
+  /** Sets the clocks for subsequent calls. Must precede any call that uses keys; once per loop iteration is enough. */
   noteTime(nowMs: number, clusterTimeMs: number): void {
     this.#keeper.access.timeMs = nowMs;
     this.clusterTimeMs = clusterTimeMs;
@@ -150,7 +156,7 @@ export class BucketBounds {
 
   // Reads
 
-  /** A live record that `Engine.get` has just found is read: it counts as used now. False: it was idle for too long. */
+  /** Marks the live record that `Engine.get` has just found as used now. Returns false instead if it has been idle for too long. */
   use(token: number, key: Buffer): boolean {
     const { access } = this.#keeper;
     const idleMs = access.idleMsOfFound();
@@ -158,19 +164,19 @@ export class BucketBounds {
     access.touchFound(token);
     const period = this.#periodMs;
     if (period > 0 && idleMs > access.timeMs % period && this.#uses.length < LIMITS.maxRetentionNews)
-      // A copy: the request's buffer need not be kept after the answer.
+      // Copy the key, so that the request's buffer need not outlive the response.
       this.#uses.push(Buffer.from(key));
     return true;
   }
 
-  /** Has this key been idle for too long? */
+  /** Returns whether this key has been idle for too long. */
   isIdle(token: number, key: Buffer): boolean {
     return this.#keeper.isIdle(token, key);
   }
 
   // Merges
 
-  /** May a live record of this size be merged? Makes room for it where keys may be evicted. */
+  /** Returns whether a live record of this size may be merged. Evicts keys to free space for it if the policy allows. */
   admits(token: number, key: Buffer, valueBytes: number, version: number): boolean {
     const keeper = this.#keeper;
     const { maxMemoryBytes } = keeper.policy;
@@ -182,7 +188,7 @@ export class BucketBounds {
       keeper.tidy(TIDY_RECORDS);
     }
     if (keeper.excessBytes() + growthBytes <= 0) return true;
-    // A record that is not newer changes nothing, so no room may be made for it.
+    // A record that is not newer changes nothing, so nothing must be evicted for it.
     if (this.#engine.versionOf(token, key) >= version) return true;
     if (keeper.evicts && this.#makeRoom(growthBytes)) return true;
     if (!keeper.exceedsWith(growthBytes)) return true;
@@ -190,7 +196,7 @@ export class BucketBounds {
     return stored !== undefined && valueBytes <= stored.value.length;
   }
 
-  /** May repair add a record for an absent key? */
+  /** Returns whether repair may add a record for an absent key. */
   admitsRepair(token: number, key: Buffer, valueBytes: number, version: number): boolean {
     const keeper = this.#keeper;
     const { access } = keeper;
@@ -205,8 +211,8 @@ export class BucketBounds {
   }
 
   /**
-   * Evicts until there is room for `growthBytes` below the line, or that many bytes were freed: after a bound was lowered other
-   * writes must not wait.
+   * Evicts until `growthBytes` fit below the eviction threshold, or that many bytes were freed. The latter is enough, so that
+   * writes are not held up after the limit was lowered.
    */
   #makeRoom(growthBytes: number): boolean {
     const keeper = this.#keeper;
@@ -233,15 +239,18 @@ export class BucketBounds {
     if (this.#removals.length < LIMITS.maxRetentionNews) this.#removals.push({ reason, key, version });
   }
 
-  // Upkeep
+  // Maintenance
 
-  /** Between turns: removes keys that were idle for too long. */
+  /** Removes keys that have been idle for too long. Called between loop iterations. */
   tick(): void {
     this.#choosePeriod();
     this.#keeper.removeIdle(KEYS_PER_TURN, this.#noteIdle);
   }
 
-  /** At the end of a turn: continues to remove keys above the bound. True when the next turn should continue, too. */
+  /**
+   * Continues evicting while the bucket is over its memory limit. Called at the end of a loop iteration; returns whether the next
+   * one should continue too.
+   */
   settle(): boolean {
     const keeper = this.#keeper;
     let goesOn = false;
@@ -265,7 +274,8 @@ export class BucketBounds {
       if (policy.eviction === 'lfu') lifeMs = Math.min(lifeMs, MAX_LFU_PERIOD_MS * PERIODS_PER_LIFE);
     }
     if (lifeMs === Number.POSITIVE_INFINITY) this.#periodMs = 0;
-    // Powers of two: after a change of the period, the first use in a new period was either reported, or follows one in it that was.
+    // Periods are powers of two, so their boundaries stay aligned when the period changes: the first use in a new period is
+    // either reported, or follows a reported use in that period.
     else this.#periodMs = 2 ** Math.floor(Math.log2(Math.max(1, lifeMs / PERIODS_PER_LIFE)));
   }
 
@@ -299,7 +309,7 @@ export class BucketBounds {
     const token = tokenOf(key);
     const idleMs = access.idleMsOf(token, key);
     if (idleMs === undefined) {
-      // Repair may be about to bring it.
+      // The key is absent here, but repair may be about to bring it, so remember the removal.
       if (reason !== 'no-room') this.#recent.note(token, version, access.timeMs);
       return;
     }

@@ -3,7 +3,7 @@
  *
  * Reads of one key run on the record that a quorum has found. Writes must be blind: the stored record depends only on their
  * arguments and the clock, so that any coordinator can assign a version and the newest wins. Commands whose result depends on the
- * present record (INCR, SET NX, GETDEL, ...) are refused: two coordinators would silently overwrite each other's result. Whether
+ * current record (INCR, SET NX, GETDEL, ...) are refused: two coordinators would silently overwrite each other's result. Whether
  * a write is blind is found out by running it on a key space that records every read.
  *
  * A command's definition says what it may do here (`inEventualBuckets`).
@@ -22,7 +22,7 @@ import { ErrorReply, OK, type Reply } from '../reply.js';
 import type { BucketDescription } from '../types.js';
 import { SingleRecordKeySpace } from './single-record-key-space.js';
 
-/** The answer to a command that eventual buckets do not support. */
+/** Returns the error for a command that eventual buckets do not support. */
 export function refusalOf(
   definition: CommandDefinition,
   bucket: Pick<BucketDescription, 'name'>,
@@ -145,8 +145,8 @@ class WriteRecorder implements KeySpace, ExecutionContext {
 const recorder = new WriteRecorder();
 
 /**
- * The record that a command of kind `write` stores, given the words of one key (`wordsPerPart` of them, when it can be split).
- * Refuses options that make it read the present record, and invalid arguments.
+ * Returns the record that a command of kind `write` stores, given the arguments for one key (`wordsPerPart` of them, if the
+ * command can be split). Returns an error for invalid arguments, and for options that read the current record.
  */
 export function writeOf(
   definition: CommandDefinition,
@@ -178,14 +178,14 @@ export function replyToWrite(definition: CommandDefinition, outcome: WriteOutcom
   return OK;
 }
 
-/** The only key of a command of kind `read`, given the words of one key; undefined: it needs none (OBJECT HELP). */
+/** Returns the only key of a command of kind `read`, given the arguments for one key, or undefined if it has none (OBJECT HELP). */
 export function keyOfRead(definition: CommandDefinition, args: readonly Buffer[]): Buffer | undefined {
   return args[definition.firstKey - 1];
 }
 
 const found = new SingleRecordKeySpace();
 
-/** The answer to a command of kind `read`, given the words of one key, from the newest record that was found. */
+/** Computes the reply to a command of kind `read` from the newest record found, given the arguments for one key. */
 export function answerRead(
   definition: CommandDefinition,
   args: readonly Buffer[],

@@ -58,7 +58,7 @@ export function encodeStoreHead({ highestVersion, filled, replicasSince, buckets
   return writer.take();
 }
 
-/** Slots ascend. */
+/** Encodes one value per slot. The slots must be in ascending order. */
 function encodeBySlot(writer: ByteWriter, values: BySlot): void {
   let lowest = values[0]?.[1] ?? 0;
   for (const [, value] of values) lowest = Math.min(lowest, value);

@@ -1,6 +1,6 @@
 /**
  * Stores hints (`src/protocol/hints/types.ts`) in an engine of their own: the newest mutation for each node, bucket and key. Each
- * node has one slot of the engine, by its ordinal in the cluster map; within it hints are ordered by the hash of bucket and key.
+ * node has one slot of the engine, by its ordinal in the cluster map; within it, hints are ordered by the hash of bucket and key.
  *
  *   token   ordinal (14 bits), hash (32 bits), 00
  *   key     bucketId varint, key bytes
@@ -22,10 +22,10 @@ import { MAX_ORDINALS } from '../../protocol/time/hybrid-clock.js';
 
 export interface EngineHintStoreOptions {
   readonly engine: Engine;
-  /** Ordinal of a node in the cluster map; -1: it is not in it. */
+  /** Returns a node's ordinal in the cluster map, or -1 if the node is not in the map. */
   readonly ordinalOf: (node: NodeId) => number;
   readonly nodeOf: (ordinal: number) => NodeId | undefined;
-  /** False: the bucket was dropped, and no node accepts its hints any more. */
+  /** Returns false if the bucket was dropped, in which case no node accepts its hints any more. */
   readonly knowsBucket: (bucketId: number) => boolean;
 }
 
@@ -99,7 +99,7 @@ export class EngineHintStore implements HintStore {
     this.#encoder.begin();
     const begin = Math.max(from, firstTokenOfSlot(slot));
     this.#engine.scan(begin, firstTokenOfSlot(slot + 1), (token, hintKey, record) => {
-      // Keys of equal token stay together: a page ends between two tokens.
+      // Keys with the same hash stay on one page, because the cursor is a key hash.
       if (sizeBytes >= maxBytes && token !== last) {
         next = token;
         return false;

@@ -1,25 +1,24 @@
 /**
- * Buckets that have become part of another one: both parts of a ring without a master have created a bucket with the same name
- * while they were separated (`topology/chord/ring-changes.ts`). Each node moves its records of such a bucket to the other one,
- * some records at a time.
+ * Buckets that were merged into another one, because both sides of a partitioned masterless ring created a bucket with the same
+ * name (`topology/chord/ring-changes.ts`). Each node moves its records of such a bucket to the target bucket in batches.
  *
  * Invariants:
- * - a record is in one of the two at any time. Both change only in the engines, which the next checkpoint writes back together:
- *   after a crash the records are at their old place, and are moved again, which changes nothing;
- * - a joined bucket gets no further records: its number refers to the other one (`quorum-store.ts`).
+ * - a record is in one of the two buckets at any time. Both change only in the engines, which the next checkpoint writes back
+ *   together: after a crash the records are back in the source and are moved again, which is idempotent;
+ * - a merged bucket gets no further records: its id refers to the target (`quorum-store.ts`).
  */
 import { TOKEN_END } from '../../base/slots.js';
 import type { JoinedBucket } from '../types.js';
 import type { StoredBucket } from './stored-bucket.js';
 
-/** Records moved in one tick: a request behind it waits for some milliseconds at most. */
+/** The number of records moved per tick, small enough to delay a request by a few milliseconds at most. */
 const RECORDS_PER_TICK = 1000;
 const BYTES_PER_TICK = 1024 ** 2;
 
 interface Waiting {
   readonly into: number;
   readonly source: StoredBucket;
-  /** Where the next search begins. */
+  /** The key hash at which the next scan starts. */
   position: number;
 }
 
@@ -32,12 +31,12 @@ interface FoundRecord {
 }
 
 export class JoinedBuckets {
-  /** For each joined bucket the number of the bucket that it is part of. */
+  /** Maps the id of each merged bucket to the id of its target. */
   readonly #targets = new Map<number, number>();
   /** Joined buckets that still have records here. */
   readonly #waiting = new Map<number, Waiting>();
 
-  /** Have all records been moved? */
+  /** Whether all records have been moved. */
   get isDone(): boolean {
     return this.#waiting.size === 0;
   }
@@ -46,7 +45,7 @@ export class JoinedBuckets {
     return this.#targets.has(id);
   }
 
-  /** The number under which the records of a bucket are stored. */
+  /** Returns the id under which a bucket's records are stored. */
   numberOf(id: number): number {
     return this.#targets.get(id) ?? id;
   }
@@ -56,13 +55,13 @@ export class JoinedBuckets {
     for (const [id, { source }] of this.#waiting) yield [id, source];
   }
 
-  /** `source`: this node's records of it. */
+  /** Registers a merged bucket. `source` holds this node's records of it. */
   add({ bucket, into }: JoinedBucket, source: StoredBucket): void {
     this.#targets.set(bucket.id, into);
     this.#waiting.set(bucket.id, { into, source, position: 0 });
   }
 
-  /** Forgets all other joined buckets, and returns this node's records of them. */
+  /** Forgets the merged buckets that are not in `joined`, and returns this node's records of them. */
   keep(joined: readonly JoinedBucket[]): StoredBucket[] {
     const gone: StoredBucket[] = [];
     for (const id of this.#targets.keys()) {
@@ -105,7 +104,7 @@ function bringSome(waiting: Waiting, target: StoredBucket, nowMs: number): void 
   waiting.position = next;
   for (const { token, key, value, version, expiresAtMs } of found) {
     const result = target.mergeRepaired(key, value, version, expiresAtMs, nowMs, Number.POSITIVE_INFINITY);
-    // A full bucket accepts it later.
+    // If the target is full, the record stays in the source and is retried later.
     const isKept = result === 'refused' && version > target.flushedThrough;
     if (!isKept) engine.remove(token, key);
   }

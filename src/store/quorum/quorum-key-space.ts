@@ -18,7 +18,7 @@ export abstract class ReadOnlyKeySpace implements KeySpace {
 
   abstract get(key: Buffer): EngineRecord | undefined;
 
-  /** Strings are stored as they are here. */
+  /** Eventual buckets store strings raw, so the value is converted to the stored form that callers of `find` expect. */
   find(key: Buffer): EngineRecord | undefined {
     const record = this.get(key);
     return record === undefined ? undefined : { ...record, value: storedString(record.value) };
@@ -62,7 +62,7 @@ function refuse(): never {
 }
 
 export class QuorumKeySpace extends ReadOnlyKeySpace {
-  /** Undefined: the bucket is not open, and so empty. */
+  /** Undefined if the bucket is not open, and therefore empty. */
   readonly #bucket: StoredBucket | undefined;
   readonly #slots: SlotSet;
   readonly #nowMs: number;

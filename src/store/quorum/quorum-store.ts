@@ -2,9 +2,9 @@
  * A node's records of all eventual buckets, over the engines: used by the quorum core, anti-entropy and scans.
  *
  * All calls are synchronous and change the engines at once. The caller makes the changes durable: merged batches are journaled as
- * they arrived, and a checkpoint writes the engines back together with `encodeHead`. After a crash the caller restores the head,
- * opens the buckets and replays the journal from the checkpoint on; messages from peers may be merged before or after that,
- * because merging is idempotent.
+ * they arrived, and a checkpoint writes the engines back together with the store's metadata (`encodeHead`). After a crash the
+ * caller restores the metadata, opens the buckets and replays the journal from the checkpoint on; messages from peers may be
+ * merged before or after that, because merging is idempotent.
  *
  * A replay refuses the same records as `merge`, except for lack of memory. So it refuses some records from anti-entropy that were
  * accepted at the time (live ones of absent keys in purged slots), and anti-entropy brings them again. Accepting refused records
@@ -46,19 +46,22 @@ export class QuorumStore implements VersionedRecords {
   readonly #descriptions = new Map<number, BucketDescription>();
   readonly #bounded = new Map<number, BucketBounds>();
   readonly #joined = new JoinedBuckets();
-  /** Heads of buckets that were not opened since the restart. */
+  /** The restored metadata of buckets that have not been opened since the restart. */
   readonly #restored = new Map<number, BucketHead>();
   #highestVersion = 0;
-  /** The last requested bucket: most calls come in runs. */
+  /** The last requested bucket, cached because consecutive calls mostly use the same one. */
   #lastId = -1;
   #last: StoredBucket | undefined;
-  /** The same records for anti-entropy. */
+  /** The view of these records that anti-entropy uses. */
   readonly contents: RepairContents;
   previousVersion = 0;
   previousLive = false;
-  /** This node had lost its disk and has been filled again from the others: stored in the head (`protocol/anti-entropy/filling.ts`). */
+  /**
+   * Whether this node has been filled again from the others after losing its disk (`protocol/anti-entropy/filling.ts`). Stored in
+   * the checkpoint metadata.
+   */
   filled = false;
-  /** The step of the change of replicas at which this node has cleared its new slots: stored in the head. */
+  /** The step of the replica change at which this node cleared its new slots. Stored in the checkpoint metadata. */
   replicasSince = 0;
 
   constructor(options: { readonly engines: EngineProvider }) {
@@ -71,7 +74,7 @@ export class QuorumStore implements VersionedRecords {
     return this.#descriptions;
   }
 
-  /** The keepers of open buckets with bounds, by bucket. */
+  /** The `BucketBounds` of each open bucket that has bounds, by bucket id. */
   get bounded(): ReadonlyMap<number, BucketBounds> {
     return this.#bounded;
   }
@@ -105,8 +108,8 @@ export class QuorumStore implements VersionedRecords {
   }
 
   /**
-   * Sets the buckets that are part of others now (`joined-buckets.ts`): to be called with every new map, and before the journal
-   * is replayed.
+   * Sets the buckets that have been merged into others (`joined-buckets.ts`). Must be called with every new map, and before the
+   * journal is replayed.
    */
   followJoined(joined: readonly JoinedBucket[]): void {
     for (const { description } of this.#joined.keep(joined)) this.#engines.drop(description);
@@ -120,8 +123,8 @@ export class QuorumStore implements VersionedRecords {
   }
 
   /**
-   * Stores buckets under other numbers. Meanwhile all their records are in memory: this happens once, to a ring that version
-   * 0.2.0 or earlier has stopped while it was split.
+   * Moves buckets to other ids, holding all their records in memory meanwhile. This happens only once, for a ring that was split
+   * when it was stopped under version 0.2.0 or earlier.
    */
   renumber(buckets: readonly RenumberedBucket[], nowMs: number): void {
     const moved = buckets.map(({ from, bucket }) => ({ from, bucket, records: this.#recordsOf(from) }));
@@ -147,7 +150,7 @@ export class QuorumStore implements VersionedRecords {
     return this.#joined.isDone;
   }
 
-  /** Moves some records of joined buckets to their new place. */
+  /** Moves a batch of records from joined buckets into the buckets that they were merged into. */
   bringJoined(nowMs: number): void {
     for (const { description } of this.#joined.bring(this.#stored, nowMs)) this.#engines.drop(description);
   }
@@ -177,7 +180,7 @@ export class QuorumStore implements VersionedRecords {
     this.#forgetLast();
   }
 
-  /** Is the bucket open, or part of one that is? */
+  /** Returns whether the bucket is open, or is part of one that is. */
   knows(bucketId: number): boolean {
     return this.#stored.has(this.#joined.numberOf(bucketId));
   }
@@ -227,12 +230,12 @@ export class QuorumStore implements VersionedRecords {
     if (key !== undefined) this.#stored.get(bucketId)?.repair(part, key, record);
   }
 
-  /** All records that other replicas have in this range have arrived. */
+  /** Clears the damage of a range once all records that other replicas have in it have arrived. */
   closeGap({ bucketId, part }: DamagedRecord): void {
     this.#stored.get(bucketId)?.engine.damage.clearRange(part.fromToken, part.toToken);
   }
 
-  /** No replica has it. */
+  /** Marks a damaged part as lost, because no replica has it. */
   lose({ bucketId, part }: DamagedRecord): void {
     this.#stored.get(bucketId)?.engine.damage.lose(part);
   }
@@ -281,7 +284,7 @@ export class QuorumStore implements VersionedRecords {
     });
   }
 
-  /** Data for the journal about records removed without a tombstone since the last call; undefined: there were none. */
+  /** Returns journal data about the records removed without a tombstone since the last call, or undefined if there were none. */
   takeRemovals(): Buffer | undefined {
     let raised: Map<number, SlotVersions> | undefined;
     for (const id of this.#bounded.keys()) {
@@ -298,7 +301,10 @@ export class QuorumStore implements VersionedRecords {
     for (const [id, bounds] of decodeRemovals(bytes)) this.#stored.get(id)?.restoreRemovals(bounds);
   }
 
-  /** Removes a record that is not newer than `version` for good, as eviction does; false when there is none, or it marks a deletion. */
+  /**
+   * Removes a record without a tombstone, as eviction does, unless it is newer than `version`. Returns false if there is no such
+   * record, or it marks a deletion.
+   */
   evict(bucketId: number, key: Buffer, version: number): boolean {
     return this.#bucket(bucketId)?.evict(key, version) ?? false;
   }

@@ -1,6 +1,6 @@
 /**
- * Remembers keys for a while, in a table of fixed size by their tokens: a later key may replace an earlier one. For optional
- * improvements that do not depend on it.
+ * Remembers keys for a while, in a fixed-size table indexed by key hash, so a later key may replace an earlier one. Use it only
+ * for optimizations that tolerate forgotten keys.
  */
 
 const ENTRIES = 1 << 13;
@@ -22,7 +22,7 @@ export class RecentKeys {
     this.#notedAtMs[entry] = nowMs;
   }
 
-  /** Was this token noted recently, with this version or a newer one? */
+  /** Returns whether this key hash was noted recently, with this version or a newer one. */
   has(token: number, version: number, nowMs: number): boolean {
     const entry = entryOf(token);
     return (

@@ -21,10 +21,10 @@ const LATE_MS = 10_000;
 export type SlotVersions = readonly (readonly [slot: number, version: number])[];
 
 export class RemovalBounds {
-  /** By slot; allocated with the first removal. */
+  /** The highest removed version of each slot. Allocated with the first removal. */
   #versions: Float64Array | undefined;
   #usedMs: Float64Array | undefined;
-  /** Slots whose present bounds are not in the journal yet. */
+  /** The slots whose current bounds are not in the journal yet. */
   readonly #raised = new Set<number>();
   knowledge: ReplicaKnowledge = {
     seenByAllMs: Number.NEGATIVE_INFINITY,
@@ -39,7 +39,7 @@ export class RemovalBounds {
    * have seen it, so it counts as used now.
    */
   noteRemoved(slot: number, version: number, usedMs: number, nowMs: number): void {
-    // Times of use are whole milliseconds, rounded down.
+    // Add 1 because times of use are rounded down to whole milliseconds.
     this.#raise(slot, version, this.knowledge.isBeingCompared ? nowMs + 1 : usedMs + 1);
   }
 
@@ -60,7 +60,7 @@ export class RemovalBounds {
     this.#raised.clear();
   }
 
-  /** When the records removed from a slot were last used; 0: by an earlier process. */
+  /** Returns when the records removed from a slot were last used, or 0 if that was in an earlier process. */
   usedMs(slot: number): number {
     return this.#usedMs?.[slot] ?? 0;
   }
@@ -70,7 +70,10 @@ export class RemovalBounds {
     return this.mayReplace(slot, 1, this.knowledge.seenByAllMs) ? this.#versions![slot]! : 0;
   }
 
-  /** May a removed record have replaced one of this version, held by a replica that has seen everything until `seenMs`? */
+  /**
+   * Returns whether a removed record may have replaced one of this version, held by a replica that has seen everything up to
+   * `seenMs`.
+   */
   mayReplace(slot: number, version: number, seenMs: number): boolean {
     return this.#versions !== undefined && version < this.#versions[slot]! && this.#usedMs![slot]! >= seenMs;
   }
@@ -94,7 +97,7 @@ export class RemovalBounds {
     return bounds;
   }
 
-  /** Are there bounds that the journal does not have yet? */
+  /** Whether there are bounds that the journal does not have yet. */
   get isRaised(): boolean {
     return this.#raised.size > 0;
   }

@@ -19,10 +19,10 @@ export class SingleRecordKeySpace extends ReadOnlyKeySpace implements ExecutionC
   nowMs = 0;
   level = FIRST_LEVEL;
   #key: Buffer = NO_KEY;
-  /** The live record. */
+  /** The record, if it is alive. */
   #record: EngineRecord | undefined;
 
-  /** `record`: dead or alive; undefined: no replica has any. */
+  /** Sets the record that the next command sees. It may be dead or alive, and is undefined if no replica has any. */
   hold(key: Buffer, record: QuorumRecord | undefined, nowMs: number): void {
     this.nowMs = nowMs;
     this.#key = key;

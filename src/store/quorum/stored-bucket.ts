@@ -1,15 +1,15 @@
 /**
  * The records of one eventual bucket on one node: its engine, and the rules for refusing records.
  *
- * Refused are: flushed records (versions up to `flushedThrough`); writes of absent keys in a purged slot that are not newer than
- * the purge, since a tombstone that hid them may have been purged; records of absent keys that may have been replaced by one that
- * was removed without a tombstone (`removal-bounds.ts`); and records that do not fit into the bucket's bound of memory
+ * The bucket refuses flushed records (versions up to `flushedThrough`); writes of absent keys in a purged slot that are not newer
+ * than the purge, since a tombstone that hid them may have been purged; records of absent keys that may have been replaced by one
+ * that was removed without a tombstone (`removal-bounds.ts`); and records that do not fit into the bucket's memory limit
  * (`bucket-bounds.ts`).
  *
  * Invariants:
  * - no record at or below `flushedThrough` is stored;
  * - `purgedThroughMs` of a slot and `flushedThrough` never go back;
- * - only a purge, on which all replicas have agreed, and a flush remove the marks of deletions.
+ * - only a purge, on which all replicas have agreed, and a flush remove tombstones.
  */
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END, tokenOf } from '../../base/slots.js';
 import { type DamagedPart, wholeRecord } from '../../engine/damage.js';
@@ -23,7 +23,7 @@ import { BucketBounds } from './bucket-bounds.js';
 import { DeadRecords, deadSinceMs } from './dead-records.js';
 import { RemovalBounds, type SlotVersions } from './removal-bounds.js';
 
-/** The part of a checkpoint's note that describes a bucket, in addition to its records. */
+/** The metadata that a checkpoint stores for a bucket, in addition to its records. */
 export interface BucketHead {
   readonly flushedThrough: number;
   readonly highestVersion: number;
@@ -33,7 +33,7 @@ export interface BucketHead {
   readonly removals: SlotVersions;
 }
 
-/** Was the record already dead when it was written? Other records die because time passes, on every replica. */
+/** Returns whether the record was already dead when it was written. Other records die as time passes, on every replica. */
 function isDeletion(version: number, expiresAtMs: number): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= versionMs(version);
 }
@@ -44,12 +44,12 @@ export class StoredBucket {
   #description: BucketDescription;
   #flushedThrough: number;
   #highestVersion: number;
-  /** By slot; allocated with the first purge. */
+  /** The time up to which each slot has been purged. Allocated with the first purge. */
   #purgedThroughMs: Float64Array | undefined;
   #bounds: BucketBounds | undefined;
-  /** Present once the bucket has removed records by itself. */
+  /** Set once the bucket may remove records by itself, or has done so. */
   #removals: RemovalBounds | undefined;
-  /** The record before the last merge, and whether it had been idle for too long. */
+  /** The version and expiry of the record before the last merge, and whether it had been idle for too long. */
   previousVersion = 0;
   previousExpiresAtMs = 0;
   previousIdle = false;
@@ -58,7 +58,7 @@ export class StoredBucket {
     this.engine = engine;
     this.#description = description;
     this.#flushedThrough = head?.flushedThrough ?? 0;
-    // Without a note any version may be stored.
+    // Without checkpoint metadata, the engine may hold any version.
     const unknown = engine.keyCount() === 0 ? 0 : Number.POSITIVE_INFINITY;
     this.#highestVersion = head?.highestVersion ?? unknown;
     for (const [slot, throughMs] of head?.purges ?? []) this.#notePurge(slot, throughMs);
@@ -83,7 +83,10 @@ export class StoredBucket {
     return this.#highestVersion === Number.POSITIVE_INFINITY ? 0 : this.#highestVersion;
   }
 
-  /** Records in memory may be newer than the note of the checkpoint: see `engine/memory-changes.ts`. */
+  /**
+   * Scans all records for the highest version and for dead ones, because records in memory may be newer than the checkpoint
+   * metadata (`engine/memory-changes.ts`).
+   */
   #lookAtAll(): void {
     let highest = this.#highestVersion === Number.POSITIVE_INFINITY ? 0 : this.#highestVersion;
     this.engine.scanVersions(0, TOKEN_END, (token, _key, version, expiresAtMs) => {
@@ -148,12 +151,12 @@ export class StoredBucket {
     if (this.#purgedThroughMs !== undefined) this.#purgedThroughMs[slot] = 0;
   }
 
-  /** The keeper of the bucket's bounds; undefined: it has none. */
+  /** The object that enforces the bucket's bounds, or undefined if it has none. */
   get bounds(): BucketBounds | undefined {
     return this.#bounds;
   }
 
-  /** Knowledge about records removed without a tombstone; undefined: there never were any. */
+  /** What is known about records removed without a tombstone, or undefined if there never were any. */
   get removals(): RemovalBounds | undefined {
     return this.#removals;
   }
@@ -179,14 +182,14 @@ export class StoredBucket {
     return bounds.use(token, key) ? record : undefined;
   }
 
-  /** A live record for a caller that reads many: it does not count as used. */
+  /** Returns a live record without counting it as used, for callers that read many. */
   peek(key: Buffer, nowMs: number): QuorumRecord | undefined {
     const token = tokenOf(key);
     const record = this.engine.get(token, key);
     return record !== undefined && this.isThere(token, key, record.expiresAtMs, nowMs) ? record : undefined;
   }
 
-  /** Is a stored record with this expiry visible to readers? */
+  /** Returns whether a stored record with this expiry is visible to readers. */
   isThere(token: number, key: Buffer, expiresAtMs: number, nowMs: number): boolean {
     return !isDead({ expiresAtMs }, nowMs) && !(this.#bounds?.isIdle(token, key) ?? false);
   }
@@ -200,7 +203,8 @@ export class StoredBucket {
     nowMs: number,
     token = tokenOf(key),
   ): MergeResult {
-    // Records from repair or the journal were acknowledged before, and are accepted.
+    // Only this path checks whether the engine is full: records from repair or the journal were acknowledged before, and are
+    // accepted.
     const isFull = this.engine.access?.isFull === true;
     if (isFull && !isDead({ expiresAtMs }, nowMs) && this.engine.versionOf(token, key) < version) {
       this.#forgetPrevious();
@@ -292,13 +296,13 @@ export class StoredBucket {
     return result;
   }
 
-  /** Can a write be acknowledged that two replicas lack? Then one may get the replaced record from the other. */
+  /** Whether a write can be acknowledged while two replicas lack it. If so, one of them may get the replaced record from the other. */
   get #mayBeMissedByTwo(): boolean {
     const { quorum } = this.#description;
     return quorum !== undefined && quorum.n - quorum.w > 1;
   }
 
-  /** Versions up to this one are refused: the writer assigns a higher one. It counts as a dead record. */
+  /** Rejects a write, and reports `version` as a dead previous record so that the writer assigns a higher one. */
   #refuseThrough(version: number): 'refused' {
     this.previousVersion = version;
     this.previousExpiresAtMs = DELETED_MS;
@@ -337,8 +341,8 @@ export class StoredBucket {
   }
 
   /**
-   * Removes a record for good, without a tombstone, when it is not newer than `version`: it was evicted here or on another
-   * replica. The mark of a deletion stays, or the records that it hides could come back.
+   * Removes a record without a tombstone, unless it is newer than `version`, because it was evicted here or on another replica. A
+   * tombstone stays, or the records that it hides could come back.
    */
   evict(key: Buffer, version: number): boolean {
     const stored = wholeRecord(this.engine, tokenOf(key), key);
@@ -347,8 +351,8 @@ export class StoredBucket {
   }
 
   /**
-   * Replaces a damaged record by the newest one that other replicas have of its key, unless a newer one has arrived meanwhile.
-   * Undefined: they have none.
+   * Replaces a damaged record by the newest one that other replicas have for its key, unless a newer one has arrived meanwhile.
+   * `record` is undefined if they have none.
    */
   repair(part: DamagedPart, key: Buffer, record: QuorumRecord | undefined): void {
     const { engine } = this;
@@ -397,12 +401,15 @@ export class StoredBucket {
     );
   }
 
-  /** May the slot hold records that a purge would drop, now or later? */
+  /** Returns whether the slot may hold records that a purge would drop, now or later. */
   mayHoldDead(slot: number): boolean {
     return this.#dead.earliestMs(slot) !== Number.POSITIVE_INFINITY;
   }
 
-  /** Does the slot hold a record that a purge up to this time would drop? Scans the slot unless the answer is known to be no. */
+  /**
+   * Returns whether the slot holds a record that a purge up to this time would drop. Scans the slot unless the result is known to
+   * be false.
+   */
   holdsDeadThrough(slot: number, throughMs: number): boolean {
     if (this.#dead.earliestMs(slot) > throughMs) return false;
     this.#recount(slot, 0);
@@ -434,7 +441,7 @@ export class StoredBucket {
     if (throughMs > this.#purgedThroughMs[slot]!) this.#purgedThroughMs[slot] = throughMs;
   }
 
-  /** 0: never. */
+  /** Returns the time up to which the slot has been purged, or 0 if it never was. */
   purgedThroughMs(slot: number): number {
     return this.#purgedThroughMs?.[slot] ?? 0;
   }

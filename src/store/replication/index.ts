@@ -12,10 +12,10 @@ export type ReplicationName = (typeof REPLICATIONS)[number]['name'];
 
 const NAMES = REPLICATIONS.map(({ name }) => name);
 
-/** `raft, quorum, primary or mencius`. */
+/** The names of all kinds as text for messages: `raft, quorum, primary or mencius`. */
 export const REPLICATION_CHOICE = `${NAMES.slice(0, -1).join(', ')} or ${NAMES.at(-1)}`;
 
-/** The kind with a name that may come from outside; undefined: this version has no such kind. */
+/** Looks up a kind by a name that may come from outside. Returns undefined if this version has no such kind. */
 export function replicationNamed(name: string): ReplicationKind<ReplicationName> | undefined {
   return REPLICATIONS.find((kind) => kind.name === name);
 }

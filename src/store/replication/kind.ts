@@ -10,7 +10,7 @@ import type { BucketChanges, BucketDescription, BucketSpecification, QuorumPolic
 /** Why a requested bucket is refused. */
 export interface PolicyRefusal {
   readonly code: ErrorCode;
-  /** Begins with the wrong key, if there is one, as in the configuration file. */
+  /** The message, which begins with the offending key, if any, as spelled in the configuration file. */
   readonly message: string;
   readonly key?: string;
 }
@@ -33,32 +33,35 @@ export interface ReplicationPolicy {
   isIn(bucket: BucketDescription): boolean;
   /** The keys of `BucketChanges` that belong to this kind. */
   readonly changeableKeys: readonly string[];
-  /** The first key of this kind in a specification; undefined: it has none. */
+  /** Returns the first key of a specification that belongs to this kind, or undefined if there is none. */
   keyGiven(specification: BucketSpecification): string | undefined;
-  /** The part for a specification, with defaults. `groupSize`: members of the groups that hold data. */
+  /**
+   * Returns the part for a specification, with defaults filled in. `groupSize` is the number of members of the groups that hold
+   * data.
+   */
   describe(specification: BucketSpecification, groupSize: number): PolicyPart;
   change(bucket: BucketDescription, changes: BucketChanges): PolicyPart;
-  /** The part after the groups that hold data have changed their size; undefined: it does not change. */
+  /** Returns the part after the groups that hold data have changed their size, or undefined if it does not change. */
   resize?(bucket: BucketDescription, before: number, groupSize: number): PolicyPart | undefined;
   refusalOf(part: PolicyPart, groupSize: number): PolicyRefusal | undefined;
   write(writer: ByteWriter, bucket: BucketDescription): void;
   read(reader: ByteReader): PolicyPart;
 }
 
-/** `Name`: the value of `replication` in the stored description of a bucket. */
+/** `Name` is the value of `replication` in the stored description of a bucket. */
 export interface ReplicationKind<Name extends string = string> {
   readonly name: Name;
   /** Every read sees the last acknowledged write, so a command may read before it writes, and a repeated write happens once. */
   readonly linearizable: boolean;
-  /** Every member of a group proposes writes, not only its leader. Absent: false. */
+  /** Whether every member of a group proposes writes, not only its leader. Defaults to false. */
   readonly hasManyProposers?: boolean;
   /**
-   * The replicas, if any of them can serve a request, which may choose how many must answer (r and w); undefined: there is no
-   * such choice.
+   * Returns the bucket's n, r and w if any replica can serve a request and the request may choose its quorums. Returns undefined
+   * if there is no such choice.
    */
   copiesOf(bucket: BucketDescription): Copies | undefined;
   /** Records merge by their versions: repeating a merge changes nothing, and a flush removes everything up to a version. */
   readonly mergesRecords: boolean;
-  /** Undefined: its buckets have no settings of their own. */
+  /** The bucket settings specific to this kind, or undefined if it has none. */
   readonly policy: ReplicationPolicy | undefined;
 }

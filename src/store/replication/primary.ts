@@ -3,7 +3,7 @@ import { type ByteReader, type ByteWriter, DecodeError } from '../../base/bytes.
 import type { BucketDescription, PrimaryPolicy } from '../types.js';
 import { type PolicyPart, type PolicyRefusal, type ReplicationKind, refusedPolicy } from './kind.js';
 
-/** Indexed by their encoded byte; append-only. */
+/** The index is the encoded byte, so this list is append-only. */
 const ACKS: readonly PrimaryPolicy['acks'][] = [0, 1, 'all'];
 const DEFAULT_ACKS = 1;
 
@@ -26,7 +26,7 @@ export const primary: ReplicationKind<'primary'> = {
   },
 };
 
-/** Number of replicas in addition to the primary for which a write waits; infinite: all. */
+/** Returns how many replicas besides the primary a write waits for, or infinity for all of them. */
 export function replicasAwaited({ primary }: Pick<BucketDescription, 'primary'>): number {
   const acks = primary?.acks ?? 0;
   return acks === 'all' ? Number.POSITIVE_INFINITY : acks;

@@ -11,7 +11,7 @@ import { type PolicyPart, type PolicyRefusal, type ReplicationKind, refusedPolic
 const DEFAULT_REPLICAS = 3;
 
 const SWITCHES = ['readRepair', 'hintedHandoff', 'antiEntropy'] as const;
-/** Off by default, and then absent. */
+/** Switches that are off by default. They are omitted from the policy while off. */
 const FURTHER_SWITCHES = ['firstFound', 'durable'] as const;
 
 /** Flags in the encoded policy. */
@@ -75,9 +75,9 @@ function chosenCounts(r?: number, w?: number): Pick<QuorumPolicy, 'chosenR' | 'c
 }
 
 /**
- * With another n a configured r or w is kept as far as n allows, and one that was not configured remains a majority. Buckets of
- * version 0.2.0 and earlier do not record this: there a majority counts as not configured, except in buckets with both switches
- * of a ring's `default`, which are made for r = w = 1.
+ * Changes n. A configured r or w is kept as far as n allows, and one that was not configured remains a majority. Buckets of
+ * version 0.2.0 and earlier do not record which were configured: there a majority counts as not configured, except in buckets
+ * that look like a ring's `default` (`firstFound` and `durable`), which are made for r = w = 1.
  */
 function withN(quorum: QuorumPolicy, n: number): QuorumPolicy {
   const { r, w, chosenR, chosenW, firstFound, durable } = quorum;
@@ -90,8 +90,8 @@ function withN(quorum: QuorumPolicy, n: number): QuorumPolicy {
 }
 
 /**
- * A bucket with as many replicas as groups had members could not have more, so its n grows with the groups, unless n is recorded
- * as configured.
+ * Adjusts n to a new group size. A bucket whose n was limited by the size of the groups grows with them, unless n is recorded as
+ * configured.
  */
 function resize({ quorum }: BucketDescription, before: number, groupSize: number): PolicyPart | undefined {
   if (quorum === undefined || quorum.keepsN === true) return undefined;

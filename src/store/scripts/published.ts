@@ -1,6 +1,6 @@
 /**
- * Messages that a script publishes. Every replica runs the script, so none of them sends its messages: they come with its reply, and the
- * node that has asked for the script publishes them.
+ * Messages that a script publishes. Every replica may run the script, so none of them sends the messages: they are attached to
+ * its reply, and the node that received the client's request publishes them.
  *
  *   reply = [mark, reply of the script, (kind, channel, payload)*]; without messages the reply alone
  */
@@ -12,7 +12,7 @@ export interface PublishedMessage {
   readonly isSharded: boolean;
 }
 
-/** No status of a script has a line end. */
+/** A status reply of a script never contains a newline, so it cannot be mistaken for this mark. */
 const MARK = 'published\n';
 const WORDS = 3;
 

@@ -2,12 +2,12 @@
  * EVAL as the arguments of the internal commands `quoin.eval` and `quoin.eval-ro`:
  *
  *   first    a key of the script's slot, so that it is routed like any other command
- *   second   the source; empty when the client has sent its hash alone; one zero byte when the group knows it and the entry need not
+ *   second   the source; empty when the client has sent only its hash; one zero byte when the group knows it and the entry need not
  *            carry it
  *   third    engine u8 (1) | hash 20 bytes | key count varint | time ahead f64 | rights, as in `script-rights.ts`
  *   further  the keys, then the arguments
  *
- * The time ahead is how far the log's clock is ahead of the client's. The number of the engine is that of its language: replicas
+ * The time ahead is how far the log's clock is ahead of the client's. The engine number identifies the language: replicas
  * of one log must all run a script in the same way.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
@@ -26,11 +26,11 @@ export interface ScriptCall {
   readonly routingKey: Buffer;
   /** 40 hex digits. */
   readonly hash: string;
-  /** Undefined: the client has sent the hash alone. */
+  /** Undefined if the client has sent only the hash. */
   readonly source: Buffer | undefined;
   readonly keys: readonly Buffer[];
   readonly args: readonly Buffer[];
-  /** The rights of the user, encoded; empty: all. */
+  /** The encoded rights of the user. Empty means unrestricted. */
   readonly rights: Buffer;
 }
 
@@ -75,28 +75,31 @@ export function decodeCall(args: readonly Buffer[]): DecodedCall {
   };
 }
 
-/** The hash alone, which each entry of a script is asked for. */
+/** Returns the hash without decoding the rest of the call, since it is needed for every log entry with a script. */
 export function hashOfCall(args: readonly Buffer[]): string {
   return args[HEADER]!.toString('hex', 1, 1 + HASH_BYTES);
 }
 
-/** Does the call bring its source? */
+/** Returns the source, if the call carries it. */
 export function sourceOfCall(args: readonly Buffer[]): Buffer | undefined {
   const source = args[1]!;
   return source.length === 0 || source.equals(KNOWN_SOURCE) ? undefined : source;
 }
 
-/** The same call for an entry of a group that knows the source. */
+/** Returns the call without its source, for a group that already knows the source. */
 export function withoutSource(args: readonly Buffer[]): Buffer[] {
   return [args[0]!, KNOWN_SOURCE, ...args.slice(HEADER)];
 }
 
-/** Does the entry rely on the group's knowledge of the source? */
+/** Returns whether the entry omits the source because the group is expected to know it. */
 export function reliesOnSource(args: readonly Buffer[]): boolean {
   return args[1]!.equals(KNOWN_SOURCE);
 }
 
-/** The same call for a clock that is ahead: commands of the script get their times converted as those of the client do. */
+/**
+ * Translates the call for a clock that is `aheadMs` ahead. The script's commands then get their times converted like those of a
+ * client.
+ */
 export function callOnOtherClock(
   definition: TranslatedCommand['definition'],
   args: readonly Buffer[],

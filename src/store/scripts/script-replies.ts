@@ -35,7 +35,7 @@ function field(name: string, value: LuaValue): LuaTable {
   return new LuaTable([], 1).with(name, value);
 }
 
-/** `protocol`: the one that the script has chosen. */
+/** Converts the reply of a command to a Lua value. `protocol` is the RESP version that the script has chosen. */
 export function luaValueOf(reply: Reply, protocol: 2 | 3, level: number, spend: Spend): LuaValue {
   const isNew = protocol === 3;
   if (Buffer.isBuffer(reply)) {
@@ -80,7 +80,7 @@ function listOf(members: readonly Reply[], convert: (member: Reply) => LuaValue)
   return new LuaTable(members.map(convert));
 }
 
-/** A line of a reply has no line ends. */
+/** Replaces CR and LF with spaces, since a status or error reply must be a single line. */
 export function line(text: string): string {
   const bytes = Buffer.from(text, 'latin1');
   if (/[\r\n]/.test(text))
@@ -140,7 +140,7 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
   return convert(result, 0);
 }
 
-/** A table with one of these fields stands for something else than a list. */
+/** Converts a table with the field `err`, `ok` or `double`, which stands for a single value rather than an array. */
 function toScalar(table: LuaTable, toLine: (text: string) => string): Reply | undefined {
   const error = table.get('err');
   if (typeof error === 'string') return new ErrorReply('WRONG_ARGUMENTS', toLine(error));
@@ -165,7 +165,7 @@ function toMapOrSet(table: LuaTable, convert: (member: LuaValue) => Reply): Repl
   return new SetReply(members);
 }
 
-/** Numbers are cut, not rounded. */
+/** Numbers are truncated, not rounded. */
 function integerOf(value: number): Reply {
   const whole = Math.trunc(value) + 0;
   if (Number.isSafeInteger(whole)) return whole;

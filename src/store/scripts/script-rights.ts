@@ -1,6 +1,6 @@
 /**
- * The rights of a script's user, as an entry carries them: commands of a script run where users are not known, and every replica
- * must decide the same.
+ * The rights of a script's user, as a log entry carries them. A script's commands run in the state machine, which knows no users,
+ * and every replica must make the same decision.
  *
  *   rights = set*; none at all: the user may do everything
  *   set    = commands string (names with spaces between them, or `*`) | key count varint | (uses u8 | pattern bytes)*
@@ -22,10 +22,10 @@ export interface KeyRule {
 }
 
 export interface RightsSet {
-  /** Names of commands (`get`, `object|freq`); undefined: all. */
+  /** The names of the allowed commands (`get`, `object|freq`), or undefined for all. */
   readonly commands: readonly string[] | undefined;
   readonly keys: readonly KeyRule[];
-  /** Patterns. */
+  /** The patterns of the allowed channels. */
   readonly channels: readonly string[];
 }
 
@@ -41,8 +41,9 @@ const DEFAULT_ACCESS_AT_LEVEL_1: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Moves the writes that return data into a set of their own, without the write-only patterns. Replicas then deny them on write-only keys at
- * level 1 too. `allCommands`: what a set without a list of commands allows.
+ * Moves the writes that return data into a set of their own, without the write-only patterns. Replicas then deny them on
+ * write-only keys at
+ * level 1 too. `allCommands` lists what a set without a list of commands allows.
  */
 export function separateReadingWrites(set: RightsSet, allCommands: readonly string[]): RightsSet[] {
   const keys = set.keys.filter(({ uses }) => uses !== WRITES);
@@ -81,7 +82,7 @@ export class ScriptRights {
   readonly #sets: CompiledSet[] = [];
   readonly #level: number;
 
-  /** `level`: that of the script's entry. */
+  /** `level` is the level of the script's log entry. */
   constructor(encoded: Buffer, level: number) {
     this.#level = level;
     const reader = new ByteReader(encoded);
@@ -97,7 +98,10 @@ export class ScriptRights {
     }
   }
 
-  /** What the user lacks; undefined: nothing. `definition` is undefined for a command that needs no store. */
+  /**
+   * Returns the kind of permission that the user lacks, or undefined if the command is allowed. `definition` is undefined for a
+   * command that needs no store.
+   */
   denial(
     name: string,
     definition: CommandDefinition | undefined,

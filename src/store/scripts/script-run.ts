@@ -54,7 +54,7 @@ const MEMORY_USAGE: CommandDefinition = { ...quoinSize, keyAccess: ['none'] };
 
 const PUBLISHING = /^s?publish$/;
 
-/** Can scripts call a command, given the right to it? */
+/** Returns whether scripts can call a command, provided that the user has the right to it. */
 export function isCalledByScripts(name: string): boolean {
   return (
     OWN_COMMANDS.has(name) ||
@@ -74,14 +74,14 @@ export class ScriptRun implements ScriptHost {
   readonly #slot: number;
   readonly #level: number;
   readonly #node: ScriptNode | undefined;
-  /** Scripts at level 1 have no such limits. */
+  /** The size limits of keys and values. Scripts at level 1 have none. */
   readonly #limits: SizeLimits | undefined;
   #executedCount = 0;
   readonly messages: PublishedMessage[] = [];
   /** The latest command that the script has called, if it is of a higher level than the script's entry. */
   tooEarly: CommandDefinition | undefined;
 
-  /** `spend`: called with the bytes that commands handle. `node`: undefined when other replicas run the script too. */
+  /** `spend` is called with the number of bytes that commands handle. `node` is undefined when other replicas run the script too. */
   constructor(
     call: DecodedCall,
     context: ExecutionContext,
@@ -98,7 +98,7 @@ export class ScriptRun implements ScriptHost {
     this.#rights = new ScriptRights(call.rights, levelOf(context));
     this.#places = context.keyspace.places ?? SPREAD;
     this.#slot = this.#places.slotOf(call.routingKey);
-    // Scripts run no commands that need more.
+    // The commands that scripts can call need only these fields of the context.
     const { keyspace, bucketId, nowMs, seed } = context;
     this.#context = {
       keyspace,
@@ -154,13 +154,16 @@ export class ScriptRun implements ScriptHost {
     return this.#rights.denial(right, right === 'memory|usage' ? MEMORY_USAGE : undefined, args.slice(1, 2));
   }
 
-  /** A command of a higher level is unknown, as it is on replicas of an older release: the script could store any other error. */
+  /**
+   * Treats a command of a higher level as unknown, as replicas of an older release do. The script could store the error, so all
+   * replicas must give the same one.
+   */
   #commandNamed(name: string): CommandDefinition | undefined {
     const definition = commandByName(name);
     return definition !== undefined && levelOf(definition) <= levelOf(this.#context) ? definition : undefined;
   }
 
-  /** The message leaves with the script's reply, so its receivers cannot be counted here. */
+  /** The message is only published with the script's reply, so its receivers cannot be counted here. */
   #publish(args: readonly Buffer[], isSharded: boolean): Reply {
     const [channel, payload] = args;
     if (channel === undefined || payload === undefined || args.length > 2) return failure(WRONG_ARITY);
@@ -191,7 +194,7 @@ export class ScriptRun implements ScriptHost {
       definition.validate?.(args, this.#level) ??
       (this.#limits && checkKeySizes(definition, args, this.#limits));
     if (refusal !== undefined) return refusal;
-    // Where keys are spread, other groups have some of them.
+    // If the bucket's keys are spread over slots, a scan would miss those in other groups.
     if (isWalk) return this.#places.areTogether ? this.#execute(definition, args) : failure(PART_OF_KEYS);
     const slot = slotOfKeys(this.#places, definition, args);
     if (slot === NO_KEYS) return definition.withoutKey?.(args) ?? failure(NOT_ALLOWED);

@@ -1,8 +1,8 @@
 /**
- * Runs scripts in the state machine of a group. What the commands of a script have written stays when the script ends with an error. One
- * that is ended by its limits has done nothing.
+ * Runs scripts in the state machine of a group. The writes of a script are kept if it ends with an error. A script that exceeds
+ * its limits is rolled back.
  *
- * Invariant: without a time limit, what a script does depends on its entry and the state alone.
+ * Invariant: without a time limit, what a script does depends only on its log entry and the state.
  */
 
 import { levelOf } from '../../base/levels.js';
@@ -36,7 +36,7 @@ import { ScriptRun } from './script-run.js';
 import { parseShebang } from './shebang.js';
 import { hashOf, type ScriptSources } from './sources.js';
 
-/** One for the process: scripts run one after the other, and compiled ones serve all groups. */
+/** One engine for the process: scripts run one at a time, and compiled scripts are shared by all groups. */
 let engine = new ScriptEngine();
 const NO_SOURCE = Buffer.alloc(0);
 const spend = (bytes: number): void => engine.meter.spendBytes(bytes);
@@ -53,18 +53,18 @@ const NO_CLUSTER = ErrorReply.of(
   "Can not run script on cluster, 'no-cluster' flag is set.",
 );
 
-/** Compiled scripts that this process keeps. */
+/** Returns the number of compiled scripts that this process caches. */
 export function preparedScripts(): number {
   return engine.preparedCount;
 }
 
 /**
- * The answer to a script whose source its entry has left out, and which the group has forgotten since. It is for the group's replica
- * alone, which puts the command into the log again.
+ * The reply to a script whose log entry omits the source, if the group has since forgotten that source. It never reaches the
+ * client: the replica proposes the command again.
  */
 export const SOURCE_FORGOTTEN = ErrorReply.of('NO_SCRIPT', 'the source of the script has been forgotten');
 
-/** Returns whether a script, or the transaction that it is part of, was ended. */
+/** Returns whether a script, or the transaction that it is part of, was ended for exceeding its limits. */
 export function wasEnded(reply: Reply): boolean {
   return reply instanceof ErrorReply && reply.code === 'SCRIPT_LIMIT';
 }
@@ -75,7 +75,7 @@ export class Scripts {
   /** The node that has this state machine. Only timed runs and single read-only scripts see it. */
   node: ScriptNode | undefined;
   readonly #sources: ScriptSources;
-  /** What the scripts of the running transaction may still do; undefined outside of one, and in a timed run. */
+  /** The remaining budget of the running transaction's scripts. It is undefined outside of a transaction, and in a timed run. */
   #transactionBudget: Budget | undefined;
 
   constructor(sources: ScriptSources) {
@@ -91,7 +91,10 @@ export class Scripts {
     return this.#sources.has(hash);
   }
 
-  /** Notes the source that a command in the log brings, uses or removes. Called for each, whatever happens to it. */
+  /**
+   * Updates the known sources for a log command that carries, uses or flushes one. It is called for every command, whatever its
+   * outcome.
+   */
   follow(definition: CommandDefinition, args: readonly Buffer[], version: number): void {
     if (definition === quoinEval) this.#sources.use(hashOfCall(args), sourceOfCall(args), version);
     else if (definition === quoinLoadScript) this.#sources.use(hashOf(args[0]!), args[0], version);
@@ -107,7 +110,7 @@ export class Scripts {
       if (command.commandId === quoinEval.id) this.follow(quoinEval, command.args, version);
   }
 
-  /** Does the command rely on a source that the group has forgotten? */
+  /** Returns whether the command relies on a source that the group has forgotten. */
   lacksSourceOf(definition: CommandDefinition, args: readonly Buffer[]): boolean {
     return definition === quoinEval && reliesOnSource(args) && !this.knows(hashOfCall(args));
   }
@@ -152,7 +155,8 @@ export class Scripts {
       seesNode ? this.node : undefined,
     );
     const before = shared ?? FULL_BUDGET;
-    // At level 1 each read-only script of a transaction has all steps. They count as work, which bounds their sum.
+    // At level 1, each read-only script of a transaction gets the full step budget. Its steps also count as work, which bounds
+    // their sum.
     const budget = isReading ? { steps: MAX_STEPS, work: before.work } : before;
     const { hash, keys } = call;
     const engineCall = {
@@ -208,7 +212,7 @@ function compileError({ message }: LuaSyntaxError): ErrorReply {
   return ErrorReply.of('WRONG_ARGUMENTS', `Error compiling script (new function): ${line(message)}`);
 }
 
-/** A script without declared keys has come to its first command with keys. */
+/** Thrown when a script without declared keys reaches its first command with keys. */
 class FirstKeyFound extends Error {
   readonly key: Buffer;
 
@@ -218,7 +222,7 @@ class FirstKeyFound extends Error {
   }
 }
 
-/** The search for the first key runs on the node of the client, which must not stall for it. */
+/** The search for the first key runs on the node that the client is connected to, and must not stall it. */
 const PROBE_BUDGET = { steps: MAX_STEPS, work: 10 * MAX_STEPS };
 
 /** Ends a script at its first command with keys. */
@@ -235,8 +239,8 @@ const FIRST_KEY: ScriptHost = {
 };
 
 /**
- * The first key that a script uses which declares none, so that it can run in the slot of this key. Undefined: it uses none, or its
- * source is not known here.
+ * Returns the first key used by a script that declares none, so that it can run in that key's slot. Returns undefined if it uses
+ * no key, or if its source is not known here.
  */
 export function firstKeyOf(
   { hash, source, args }: Omit<ScriptCall, 'routingKey'>,
@@ -260,12 +264,12 @@ export function firstKeyOf(
     );
   } catch (error) {
     if (error instanceof FirstKeyFound) return error.key;
-    // It fails in the same way where it runs.
+    // Other errors are ignored: the script will fail in the same way in its real run.
   }
   return undefined;
 }
 
-/** Why a source cannot be loaded; undefined: it can. */
+/** Returns the error that prevents a source from being loaded, if there is one. */
 export function checkSource(hash: string, source: Buffer, level: number): ErrorReply | undefined {
   const flags = parseShebang(source, level);
   if (flags instanceof ErrorReply) return flags;

@@ -1,11 +1,11 @@
 /**
- * The sources of scripts that a group knows, by the SHA-1 of each. A source comes with the first call, and later calls carry its hash
- * alone. The script that has been unused for longest makes room. When slots come from another group, the scripts of that group come
- * with them: a client that has loaded a script need not know where its keys are.
+ * The sources of scripts that a group knows, by the SHA-1 of each. The first call carries the source, and later calls only its
+ * hash. When the table is full, the least recently used script is evicted. A slot migration brings the scripts of the source
+ * group along: a client that has loaded a script need not know where its keys are.
  *
  * Invariants:
  * - the table is a function of the log: each entry changes it in the same way on every replica, whatever happens to its commands;
- * - a command of an earlier entry finds what was known then (`slots/late-slots.ts`).
+ * - a command of an earlier entry that is applied late finds the sources that were known at its version (`slots/late-slots.ts`).
  */
 import { createHash } from 'node:crypto';
 import type { ByteReader, ByteWriter } from '../../base/bytes.js';
@@ -13,7 +13,7 @@ import { buffer, type Codec, listOf, record, varint } from '../../base/codec.js'
 import { LIMITS } from '../../base/limits.js';
 
 interface KnownSource {
-  /** Of the command that has brought it. */
+  /** The version of the command that added the source. */
   readonly version: number;
   readonly source: Buffer;
 }
@@ -25,7 +25,7 @@ export const SOURCES: Codec<readonly KnownSource[]> = listOf(
 
 interface ForgottenSource extends KnownSource {
   readonly hash: string;
-  /** Of the command that has removed it. */
+  /** The version of the command that removed the source. */
   readonly until: number;
 }
 
@@ -37,11 +37,11 @@ export class ScriptSources {
   /** In the order of their last use. */
   readonly #known = new Map<string, KnownSource>();
   #sizeBytes = 0;
-  /** What earlier entries may still need. */
+  /** Removed sources that commands of earlier entries may still need. */
   #forgotten: ForgottenSource[] = [];
   readonly #keepsForgotten: () => boolean;
 
-  /** `keepsForgotten`: commands of earlier entries may follow. */
+  /** `keepsForgotten` returns whether commands of earlier entries may still be applied. */
   constructor(keepsForgotten: () => boolean) {
     this.#keepsForgotten = keepsForgotten;
   }
@@ -62,21 +62,21 @@ export class ScriptSources {
       ?.source;
   }
 
-  /** Notes a use by the command with this version, which may bring the source. */
+  /** Records a use by the command with this version, and adds the source if the command carries it. */
   use(hash: string, source: Buffer | undefined, version: number): void {
     const known = this.#known.get(hash);
     if (known !== undefined) {
       this.#known.delete(hash);
       this.#known.set(hash, known);
     } else if (source !== undefined) {
-      // The bytes of an entry are not kept for it.
+      // Copy the source, so that it does not keep the whole log entry in memory.
       this.#known.set(hash, { version, source: Buffer.from(source) });
       this.#sizeBytes += source.length;
       this.#makeRoom(version);
     }
   }
 
-  /** Takes over what another group knows, by an entry with this version. */
+  /** Imports the sources of another group, as part of the entry with this version. */
   adopt(reader: ByteReader, version: number): void {
     for (const { source } of SOURCES.read(reader)) this.use(hashOf(source), source, version);
   }

@@ -10,7 +10,7 @@ import type { Engine } from '../../engine/types.js';
 
 export type Fingerprints = ReadonlyMap<number, number>;
 
-/** Replaces the fingerprint where the slot is missing at a replica, or reflects later entries there. */
+/** Used instead of the fingerprint when the slot is missing at a replica, or reflects later entries there. */
 export const UNKNOWN_CONTENT = 1;
 
 const DIGEST_END = 2 ** 32;
@@ -22,8 +22,8 @@ export function fingerprintOf(digest: number, keyCount: number): number {
 }
 
 /**
- * Fingerprint of a range of tokens over all these buckets. It needs a walk over the keys, without their values. 0: the range is
- * empty, or partly unreadable.
+ * Returns the fingerprint of a range of key hashes over all these buckets, or 0 if the range is empty or partly unreadable. It
+ * scans the keys, without their values.
  */
 export function fingerprintOfRange(
   engines: Iterable<readonly [bucketId: number, engine: Engine]>,

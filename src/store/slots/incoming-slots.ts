@@ -1,11 +1,12 @@
 /**
- * The slots that this replica has for its group before the group owns them. Another group still serves such a slot, or has frozen
- * it. The records are where commands will look for them, so that the group can adopt the slot at once, however large it is.
+ * The slots that this replica is importing for its group, before the group owns them. The source group still serves such a slot,
+ * or has frozen it. The records are stored where commands will look for them, so that the group can take over the slot at once,
+ * however large it is.
  *
  * Invariants:
- * - a slot is *whole* only if its content is what the giving group froze for exactly this movement;
- * - until the slot is whole, any group that owns it takes it over on this node. Then nothing of it is incoming any more;
- * - what is whole is so after a restart too: this table is part of each checkpoint. It is never part of another replica's state.
+ * - a slot is *whole* only if its content is what the source group froze for exactly this migration;
+ * - until the slot is whole, any group that owns it takes it over on this node. It is then no longer incoming;
+ * - a whole slot stays whole across a restart: this table is part of each checkpoint. It is never part of another replica's state.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { SlotHolder, SlotHolders } from './slot-holders.js';
@@ -51,17 +52,17 @@ export class IncomingSlots implements SlotHolder {
     return ownTerm !== 0 && ownTerm !== freezeTerm;
   }
 
-  /** Records of the slot will be put in place here. No other group needs those that are on this node. */
+  /** Starts to import the slot's records. No other group needs the slot's records that are on this node. */
   begin(moved: SlotMove): void {
     this.#set(moved, false);
   }
 
-  /** All records of the slot are in place, as the giving group has frozen them. */
+  /** Marks the slot as whole: all its records are in place, as the source group froze them. */
   complete(moved: SlotMove, freezeTerm = 0): void {
     if (this.#slots.get(moved.slot)?.move === moved.move) this.#set(moved, true, freezeTerm);
   }
 
-  /** The giving group has frozen the slot on this node, and leaves its records to this one. */
+  /** Takes over the records of a slot that the source group has frozen on this same node. */
   takeOver(moved: SlotMove): void {
     this.#set(moved, true);
   }
@@ -94,7 +95,7 @@ export class IncomingSlots implements SlotHolder {
     }
   }
 
-  /** Replaces the table by an encoded one. `isOwn`: this replica has written it; otherwise its slots are skipped. */
+  /** Replaces the table by an encoded one if this replica wrote it (`isOwn`). Otherwise the encoded slots are skipped. */
   read(reader: ByteReader, isOwn: boolean): void {
     if (isOwn) this.release();
     for (let left = reader.varint(); left > 0; left--) {

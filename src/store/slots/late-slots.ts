@@ -1,10 +1,10 @@
 /**
  * Lets slots catch up from the log after their content has come from another replica. A late slot reflects an older entry than
- * the last one that this replica has applied. Each command that it missed is carried out with the version, the time and the
- * bucket's policy of its entry, and the answer that the session remembers is corrected.
+ * the last one that this replica has applied. Each command that it missed is replayed with the version, the time and the
+ * bucket's policy of its entry, and the reply that the session remembers is corrected.
  *
  * Some facts are not in the log. This class notes them while slots are missing: the version and time at each entry, the commands
- * that were refused or repeated, and the policies of buckets.
+ * that were rejected or were duplicates, and the policies of buckets.
  *
  * Invariant: the log still has every entry that has a note.
  */
@@ -25,7 +25,7 @@ export interface LateCommand {
   /** Log time at its entry. */
   readonly timeMs: number;
   readonly level: number;
-  /** `NO_SLOT`: the command changes keys of many slots. */
+  /** `NO_SLOT` if the command changes keys of many slots. */
   readonly slot: number;
   readonly bucketId: number;
   readonly definition: CommandDefinition;
@@ -40,22 +40,22 @@ interface EntryNote {
   readonly timeMs: number;
 }
 
-/** The command with this version has opened the bucket or changed its policy. */
+/** Records that the command with this version has opened the bucket or changed its policy. */
 interface BucketNote {
   readonly version: number;
   readonly bucket: BucketDescription;
 }
 
-/** Reads the payload of an applied entry; undefined: the log does not have the entry any more. */
+/** Reads the payload of an applied entry. Returns undefined if the log no longer has the entry. */
 export type PayloadOf = (index: number) => Buffer | undefined;
 
 export interface LateSlotsHost {
   readonly missing: MissingSlots;
   readonly buckets: OpenBuckets;
   readonly sessions: SessionTable;
-  /** The slot whose keys the command changes; `NO_SLOT`: many slots; undefined: the command changes no keys. */
+  /** Returns the slot whose keys the command changes, `NO_SLOT` for many slots, or undefined if it changes no keys. */
   slotOf(command: BucketCommand): number | undefined;
-  /** Carries out a command with the version and time of its entry. */
+  /** Executes a command with the version and time of its entry. */
   carryOut(command: LateCommand): Reply;
 }
 
@@ -63,12 +63,12 @@ export class LateSlots implements LateCommands {
   readonly #host: LateSlotsHost;
   /** The last entry that each late slot reflects. */
   readonly #late = new Map<number, number>();
-  /** The first command that a slot lacks, if it reflects a part of the next entry. */
+  /** The version of the first command that a slot lacks, if it reflects part of the next entry. */
   readonly #firstLacked = new Map<number, number>();
-  /** The command that is being carried out. */
+  /** The command that is being replayed. */
   #present = { index: 0, version: 0 };
   #notes: EntryNote[] = [];
-  /** Versions of commands that were refused, or repeated earlier ones. */
+  /** Versions of commands that were rejected, or were duplicates of earlier ones. */
   readonly #refused = new Set<number>();
   /** The buckets as of the first note, and their changes since then. */
   #bucketsBefore: readonly BucketDescription[] = [];
@@ -82,8 +82,8 @@ export class LateSlots implements LateCommands {
   }
 
   /**
-   * Starts to take notes, because slots are missing. `buckets`: the current buckets. `present`: the entry that is being applied, if a
-   * slot lacks some of its commands.
+   * Starts to take notes, because slots are missing. `buckets` are the current buckets. `present` is the entry that is being
+   * applied, if a slot lacks some of its commands.
    */
   begin(buckets: Iterable<BucketDescription>, present?: EntryNote): void {
     if (this.#isNoting) return;
@@ -104,7 +104,7 @@ export class LateSlots implements LateCommands {
   noteEntry(index: number, version: number, timeMs: number): void {
     if (!this.#isNoting) return;
     if (this.#notes.length >= LIMITS.retainedForMissingEntries) {
-      // The log does not keep more entries either.
+      // The log does not keep more entries either, so the missing slots must be fetched again.
       for (const slot of this.#host.missing.slots) this.#host.missing.beginAgain(slot);
       this.end();
       return;
@@ -120,13 +120,13 @@ export class LateSlots implements LateCommands {
     if (this.#isNoting) this.#refused.add(version);
   }
 
-  /** The content of the slot is in place, as of this entry. */
+  /** Adds a slot whose content has arrived, and reflects the log up to this entry. */
   add(slot: number, index: number): void {
     this.#late.set(slot, index);
     this.#firstLacked.delete(slot);
   }
 
-  /** The content of the slot is in place, and reflects all commands before the one with this version. */
+  /** Adds a slot whose content has arrived, and reflects all commands before the one with this version. */
   addBefore(slot: number, version: number): void {
     const later = this.#positionWhere((note) => note.version > version);
     const next = this.#notes[Math.max(0, later - 1)];
@@ -144,7 +144,7 @@ export class LateSlots implements LateCommands {
   }
 
   /**
-   * Carries out missed commands, up to `maxBytes` of the log. Returns the slots that have caught up completely. If an entry is
+   * Replays missed commands, up to `maxBytes` of the log. Returns the slots that have caught up completely. If an entry is
    * not in the log any more, the slots need newer content.
    */
   catchUp(payloadOf: PayloadOf, maxBytes: number): number[] {
@@ -165,7 +165,7 @@ export class LateSlots implements LateCommands {
     return slots;
   }
 
-  /** True: the late slots reflect everything that has been applied. */
+  /** Replays up to `maxBytes` of the log. Returns whether the late slots now reflect everything that has been applied. */
   #goOn(payloadOf: PayloadOf, maxBytes: number): boolean {
     const { missing } = this.#host;
     let first = Number.POSITIVE_INFINITY;
@@ -217,7 +217,7 @@ export class LateSlots implements LateCommands {
     }
   }
 
-  /** These slots need newer content. */
+  /** Abandons the catch-up of these slots, which need newer content and must be fetched again. */
   #giveUp(slots: Iterable<number>): void {
     for (const slot of slots) {
       this.#host.missing.replace(slot);

@@ -1,17 +1,17 @@
 /**
- * Keeps track of slots whose content is absent, unreadable or wrong at this replica. `slot-repairs.ts` makes them whole again.
+ * Keeps track of slots whose content is absent, unreadable or wrong at this replica. `slot-repairs.ts` repairs them.
  *
  * Invariants:
  * - a missing slot is neither read nor changed by entries;
- * - each missing slot has an entry from which on the log can bring it up to date. Content from another replica must be as of that
- *   entry or a later one.
+ * - each missing slot has a log index from which the log can bring it up to date. Content from another replica must be as of that
+ *   index or a later one.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { NO_SLOT } from '../sessions.js';
 
 /**
- * Version and time after the last change of a state. Two replicas of a group where both are equal hold the same state, even if
- * their logs differ: two primaries that each led alone may have given the same version, but not at the same time.
+ * The version and time of the last change of a state. Two replicas of a group where both are equal hold the same state, even if
+ * their logs differ: two primaries that each led alone may have assigned the same version, but not at the same time.
  */
 export interface LastChange {
   readonly version: number;
@@ -19,9 +19,9 @@ export interface LastChange {
 }
 
 /**
- * The age of the records that a replica has of a missing slot, in versions of commands. The records are right except for damaged ones:
- * all commands before `from` have been carried out, none from `to` on, and no command between them changes the slot. Infinity: no
- * command has been skipped yet.
+ * How current a replica's records of a missing slot are, in command versions. The records are correct except for damaged ones:
+ * all commands before `from` have been applied, none from `to` on, and no command between them changes the slot. `to` is Infinity
+ * while no command has been skipped.
  */
 export interface RecordsAge {
   readonly from: number;
@@ -32,9 +32,9 @@ export function isSameChange(one: LastChange, other: LastChange): boolean {
   return one.version === other.version && one.timeMs === other.timeMs;
 }
 
-/** Earlier commands that are being carried out on slots that lack them. */
+/** Earlier commands that are being replayed on the slots that missed them. */
 export interface LateCommands {
-  /** Does the slot lack the present one of these commands? */
+  /** Returns whether the slot missed the command that is being replayed. */
   isLackedBy(slot: number): boolean;
 }
 
@@ -42,15 +42,15 @@ export class MissingSlots {
   readonly #slots = new Set<number>();
   /** The slots that are missing for another reason than damage on this node. */
   readonly #undamaged = new Set<number>();
-  /** Absent: the records here are of no use. */
+  /** A slot has no entry here if its local records are unusable. */
   readonly #ages = new Map<number, RecordsAge>();
   /**
-   * The entry from which on the log can bring each slot up to date. Absent: `begin` has not been called since the slot went
-   * missing.
+   * For each slot, the log index from which the log can bring it up to date. A slot has no entry here if `begin` has not been
+   * called since it went missing.
    */
   readonly #since = new Map<number, number>();
   #lastChange: LastChange | undefined;
-  /** Set while an earlier command is carried out on late slots alone. */
+  /** Set while an earlier command is replayed only on the slots that are catching up. */
   #late: LateCommands | undefined;
 
   get isEmpty(): boolean {
@@ -65,12 +65,12 @@ export class MissingSlots {
     return this.#slots.size > 0 && this.#slots.has(slot);
   }
 
-  /** Must the current command skip this slot? */
+  /** Returns whether the current command must skip this slot. */
   hides(slot: number): boolean {
     return this.#late === undefined ? this.has(slot) : !this.#late.isLackedBy(slot);
   }
 
-  /** Runs `carryOut` so that commands see and change only those slots that lack them. */
+  /** Runs `carryOut` so that commands see and change only the slots that missed them. */
   catchUp(late: LateCommands, carryOut: () => void): void {
     this.#late = late;
     try {
@@ -98,7 +98,7 @@ export class MissingSlots {
     for (const slot of slots.sort((left, right) => left - right)) writer.u16(slot);
   }
 
-  /** The encoded slots do not say why they are missing, and may be those of another replica. So they do not count as damaged. */
+  /** The encoded slots do not say why they are missing, and may come from another replica, so they do not count as damaged. */
   read(reader: ByteReader): void {
     for (let left = reader.varint(); left > 0; left--) this.add(reader.u16());
     this.markUndamaged(this.#slots);
@@ -109,7 +109,7 @@ export class MissingSlots {
     for (const slot of slots) if (this.#slots.has(slot)) this.#undamaged.add(slot);
   }
 
-  /** Notes that damaged records have been found in the slot, whatever it went missing for. */
+  /** Records that damaged records have been found in the slot, whatever the reason why it went missing. */
   markDamaged(slot: number): void {
     this.#undamaged.delete(slot);
   }
@@ -119,7 +119,7 @@ export class MissingSlots {
     return this.#slots.has(slot) && !this.#undamaged.has(slot);
   }
 
-  /** `nextVersion`: the records here reflect all commands before this one; undefined: they are of no use. */
+  /** Marks a slot as missing. Its local records reflect all commands before `nextVersion`; without that version they are unusable. */
   add(slot: number, nextVersion?: number): void {
     if (this.#slots.has(slot)) return;
     this.#slots.add(slot);
@@ -130,23 +130,23 @@ export class MissingSlots {
     return this.#ages.get(slot);
   }
 
-  /** The slot has records of another age now. */
+  /** Sets the age of the slot's records after they were replaced. */
   setAge(slot: number, age: RecordsAge): void {
     this.#ages.set(slot, age);
   }
 
-  /** Are the records here up to date, except for damaged ones? */
+  /** Returns whether the local records are up to date, except for damaged ones. */
   isCurrent(slot: number): boolean {
     return this.#ages.get(slot)?.to === Number.POSITIVE_INFINITY;
   }
 
-  /** The command with this version is not carried out on the slot. `NO_SLOT`: on all missing slots. */
+  /** Records that the command with this version is not applied to the slot. `NO_SLOT` stands for all missing slots. */
   skip(slot: number, version: number): void {
     if (slot === NO_SLOT) for (const each of this.#ages.keys()) this.skip(each, version);
     else if (this.isCurrent(slot)) this.#ages.set(slot, { ...this.#ages.get(slot)!, to: version });
   }
 
-  /** The content is being replaced. Until it is complete, the records are of no use. */
+  /** Marks the slot's records as unusable while its content is being replaced. */
   replace(slot: number): void {
     this.#ages.delete(slot);
   }
@@ -172,7 +172,7 @@ export class MissingSlots {
     this.#lastChange = lastChange;
   }
 
-  /** The log cannot bring older content up to date any more. The slot needs content as of the next `begin` or later. */
+  /** Called when the log can no longer bring older content up to date. The slot then needs content as of the next `begin` or later. */
   beginAgain(slot: number): void {
     this.#since.delete(slot);
     if (!this.isCurrent(slot)) this.#ages.delete(slot);

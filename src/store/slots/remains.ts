@@ -1,10 +1,11 @@
 /**
- * The *remains* of a slot: what a replica can still read of it when no replica has the whole slot. The leader fills the gaps in its
- * own remains with those of all others (`replication/log/slot-remains.ts`).
+ * The salvaged records (*remains*) of a slot: what a replica can still read of it when no replica has the whole slot. The leader
+ * fills the gaps in its own remains with those of all others (`replication/log/slot-remains.ts`).
  *
- * Remains are sent in parts, because a slot can be of any size. Each part covers a range of tokens in one bucket:
+ * Remains are sent in parts, because a slot can be of any size. Each part covers a range of key hashes in one bucket:
  *
- *   part = flags u8 | age: from varint, to varint | bucketId varint | fromToken varint | records (`slot-records.ts`) | toToken varint
+ *   part = flags u8 | age: from varint, to varint | bucketId varint | fromToken varint | records (`slot-records.ts`) | toToken
+ *   varint
  *
  * Damaged records and ranges are sent as lost ones (`Damage.describe`).
  */
@@ -23,13 +24,13 @@ import { SlotSurvey } from './slot-survey.js';
 
 const FLAG = { first: 1, last: 2, hasAge: 4 } as const;
 
-/** Amount that is read without a pause to find damage. */
+/** The number of bytes that the search for damage reads before it yields. */
 export const SURVEYED_BYTES = 1024 * 1024;
 
 export interface RemainsPart {
   readonly isFirst: boolean;
   readonly isLast: boolean;
-  /** Absent: the replica has nothing of use. */
+  /** Undefined if the replica has no usable records. */
   readonly age: RecordsAge | undefined;
   readonly bucketId: number;
   readonly fromToken: number;
@@ -37,13 +38,13 @@ export interface RemainsPart {
   readonly records: readonly MovedRecord[];
 }
 
-/** The replica whose remains are read. */
+/** The replica whose salvaged records are read. */
 export interface RemainsSource {
   readonly buckets: OpenBuckets;
   ageOf(slot: number): RecordsAge | undefined;
 }
 
-/** Reads the remains of a slot for another replica. */
+/** Reads the salvaged records of a slot for another replica. */
 export class RemainsReader {
   readonly #slot: number;
   readonly #source: RemainsSource;
@@ -70,7 +71,10 @@ export class RemainsReader {
     return !this.#isFirst && this.#left.length === 0;
   }
 
-  /** Writes the next part: at least one record, and more until the writer holds `limitBytes`. It is empty while damage is searched. */
+  /**
+   * Writes the next part: at least one record, and more until the writer holds `limitBytes`. A part has no records while the
+   * search for damage is still running.
+   */
   write(writer: PartsWriter, limitBytes: number): void {
     const flagsAt = writer.lengthBytes;
     writer.u8(0);
@@ -127,7 +131,7 @@ export function forgetContent(keyspace: BucketKeySpace, slot: number): void {
   keyspace.engine.damage.addRange(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
 }
 
-/** Takes over records from another replica's remains in place of the ones that are damaged here. */
+/** Replaces records that are damaged here with those that another replica has salvaged. */
 export function fillGaps(keyspace: BucketKeySpace, { fromToken, toToken, records }: RemainsPart): void {
   const { damage } = keyspace.engine;
   const damagedThere = new Damage();
@@ -138,14 +142,14 @@ export function fillGaps(keyspace: BucketKeySpace, { fromToken, toToken, records
     if (version === LOST_VERSION) damagedThere.addDescribed(token, key, value);
     else if (damage.find(token, key) !== undefined) found.push(record);
   }
-  // The ranges become smaller first: a record that is written into a range splits it.
+  // Shrink the damaged ranges first, because writing a record into a range splits it.
   damage.restrictTo(damagedThere, fromToken, toToken);
   for (const { key, value, version, expiresAtMs } of found)
     keyspace.install(key, value, version, expiresAtMs);
   for (const named of damagedThere.partsIn(fromToken, toToken)) {
     const part = named.key === undefined ? undefined : damage.find(named.fromToken, named.key);
     if (named.key === undefined || part === undefined || part.key !== undefined) continue;
-    // The other replica knows its name.
+    // The other replica knows the key of the damaged record, while only a range is known here.
     damage.clearRange(named.fromToken, named.toToken);
     damage.add(named.fromToken, named.key, LOST_VERSION);
   }

@@ -1,13 +1,14 @@
 /**
- * Receives a slot that is too large for one entry of the log. The records come in parts, one entry each, while the giving group
- * still serves the slot. Every replica stages them in a table on its disk. When all parts are there, the group adopts the slot.
- * Further entries then move the records to the tables of their buckets in pieces, so that no turn of the event loop takes long.
+ * Receives a slot that is too large for one entry of the log. The records come in parts, one entry each, while the source group
+ * still serves the slot. Every replica stages them in a table on its disk. When all parts are there, the group imports the slot.
+ * Further entries then move the records to the tables of their buckets in batches, so that no iteration of the event loop takes
+ * long.
  *
  * At most one such slot arrives in each log at a time.
  *
  * Invariants:
  * - the log alone determines which parts are staged, and how far they have been moved;
- * - while parts arrive, the content that this node's engines hold of the slot for another group stays;
+ * - while parts arrive, the content that this node's engines hold of the slot for another group is kept;
  * - either all staged records reach the buckets, or the slot is declared missing here: a damaged page may hide records without an
  *   error.
  */
@@ -23,7 +24,7 @@ import { beginSlotEntry, SLOT_ENTRY } from './slot-entries.js';
 import { readSlotPart } from './slot-stream.js';
 import type { SlotMove, SlotTable } from './slot-table.js';
 
-/** Limits of one piece: records, and bytes as a multiple of a part. A piece has at least one record. */
+/** The limits of one batch: a number of records, and a size as a multiple of a part's. A batch has at least one record. */
 const PIECE_RECORDS = 10_000;
 const PIECE_PARTS = 4;
 
@@ -36,11 +37,14 @@ export interface StagedParts {
 }
 
 export interface Arrival extends SlotMove, StagedParts {
-  /** The slot is adopted, and the records before this token are in their buckets; undefined: parts are still arriving. */
+  /**
+   * Once the slot is imported, the records before this key hash are in their buckets. It is undefined while parts are still
+   * arriving.
+   */
   readonly broughtTo: number | undefined;
   /** Some staged records cannot be read here. */
   readonly isDamaged: boolean;
-  /** Number of records that are in their buckets; undefined: an earlier version of Quoin did not count them. */
+  /** The number of records that are in their buckets, or undefined if an earlier version of Quoin did not count them. */
   readonly broughtRecords: number | undefined;
 }
 
@@ -79,7 +83,7 @@ function nameOf(staged: Buffer): StagedName {
 export interface SlotArrivalsHost {
   readonly table: SlotTable;
   readonly buckets: OpenBuckets;
-  /** Opens the staging table, which is ordered by the tokens of the keys. */
+  /** Opens the staging table, which is ordered by key hash. */
   openStage(): Engine;
   /** Called for a slot whose staged records cannot be read here. */
   declareMissing(slots: Iterable<number>): void;
@@ -103,7 +107,7 @@ export class SlotArrivals {
     return this.#stage;
   }
 
-  /** Would an entry with this part have an effect? `staged.parts`: the number of the part itself. */
+  /** Returns whether an entry with this part would have an effect. Here `parts` is the index of the part itself. */
   expects({ slot, move }: SlotMove, { stream, parts }: StagedParts): boolean {
     const arrival = this.#arrival;
     if (parts === 0 && this.#host.table.mayAdopt({ slot, move })) {
@@ -115,7 +119,7 @@ export class SlotArrivals {
     return this.isStaged({ slot, move }, { stream, parts });
   }
 
-  /** Are exactly these parts of the slot staged? */
+  /** Returns whether exactly these parts of the slot are staged. */
   isStaged({ slot, move }: SlotMove, { stream, parts }: StagedParts): boolean {
     const arrival = this.#arrival;
     return (
@@ -174,7 +178,7 @@ export class SlotArrivals {
     };
   }
 
-  /** The group adopts the slot, because all parts are staged. */
+  /** Imports the slot into the group, once all parts are staged. */
   adopt(moved: SlotMove): void {
     invariant(this.#arrival !== undefined, 'a slot is adopted when it has come');
     const { slot } = moved;
@@ -184,7 +188,7 @@ export class SlotArrivals {
     this.#arrival = { ...this.#arrival, broughtTo: firstTokenOfSlot(slot) };
   }
 
-  /** Writes the entry that moves the next piece to the buckets; undefined: no slot has been adopted in parts. */
+  /** Encodes the entry that moves the next batch to the buckets. Returns undefined unless a staged slot has been imported. */
   encodeNext(): Buffer | undefined {
     const arrival = this.#arrival;
     if (arrival?.broughtTo === undefined) return undefined;
@@ -212,7 +216,7 @@ export class SlotArrivals {
     return writer.take();
   }
 
-  /** Applies an entry that moves a piece to the buckets. */
+  /** Applies an entry that moves a batch to the buckets. */
   bring({ slot, move }: SlotMove, reader: ByteReader): void {
     const [from, to] = [reader.varint(), reader.varint()];
     const arrival = this.#arrival;
@@ -249,7 +253,7 @@ export class SlotArrivals {
     return records;
   }
 
-  /** Drops the staged parts of these slots, which do not arrive any more or have been adopted in another way. */
+  /** Drops the staged parts of these slots, whose migration was cancelled or which were imported in another way. */
   forget(slots: readonly SlotMove[]): void {
     const arrival = this.#arrival;
     if (

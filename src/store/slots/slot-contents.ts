@@ -45,7 +45,7 @@ export class SlotContents {
     return false;
   }
 
-  /** Fingerprint of one slot; 0: the slot is empty. */
+  /** Returns the fingerprint of one slot, or 0 if the slot is empty. */
   fingerprintOf(slot: number): number {
     let keyCount = 0;
     for (const { keyspace } of this.#parts.buckets.values()) keyCount += keyspace.engine.keyCountInSlot(slot);
@@ -61,7 +61,8 @@ export class SlotContents {
   }
 
   /**
-   * Visits the keys of these slots in all buckets, without their values. `digest`: digest of the record. Return false to stop.
+   * Visits the keys of these slots in all buckets, without their values. `digest` is the digest of the record. The visitor
+   * returns false to stop.
    */
   scanVersions(
     slots: readonly number[],

@@ -1,12 +1,12 @@
 /**
- * The log entries that move slots between groups. `docs/formats/group.md` has the byte layout.
+ * The log entries that migrate slots between groups. `docs/formats/group.md` has the byte layout.
  *
  *   entry  = mark u8 (2) | kind u8 | slots | rest
  *   slots  = count u32 | (slot u16 | movement varint)*
  *
  * A `compare` entry changes nothing. It marks the moment as of which replicas compare all their slots, or the keys of the listed
- * slots. A `cut` entry changes nothing either: members do not answer requests for the number of milliseconds in its rest.
- * `freeze`, `forget`, `compare` and `drop` have no rest. `slot-moves.ts` and `slot-arrivals.ts` describe the rest of the other
+ * slots. A `cut` entry changes nothing either: members pause their replies for the number of milliseconds in its `rest`.
+ * `freeze`, `forget`, `compare` and `drop` have no `rest`. `slot-moves.ts` and `slot-arrivals.ts` describe the `rest` of the other
  * kinds. Batches of commands begin with another mark.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
@@ -104,9 +104,9 @@ export function readSlotMoves(reader: ByteReader): SlotMove[] {
   return slots;
 }
 
-/** Since when slots that move are frozen. */
+/** The log position at which migrating slots were frozen. */
 export interface Freeze {
-  /** The group that gives the slots. */
+  /** The source group of the migration. */
   readonly from: number;
   /** Every replica of that group that has applied this entry has frozen them. */
   readonly index: number;
@@ -115,7 +115,7 @@ export interface Freeze {
 
 export const FREEZE: Codec<Freeze> = record({ from: varint, index: varint, term: varint });
 
-/** The slots that an entry adopts after replicas have fetched them, and where they come from. */
+/** The slots that an entry imports after replicas have fetched them, and where they come from. */
 export interface Adoption {
   readonly slots: readonly SlotMove[];
   readonly freeze: Freeze;

@@ -1,7 +1,7 @@
 /**
  * Counts the use of each slot through this node: requests, and bytes read and written, over all buckets. One node counts each
  * request: the replica that answers it in linearizable buckets, the coordinator in eventual ones. So the total load of a slot is
- * the sum over all nodes. Old use fades: its weight halves every minute.
+ * the sum over all nodes. The counters decay exponentially, with a half-life of one minute.
  *
  * Counting costs one or two additions for each request and allocates nothing. Rates are computed on demand.
  */
@@ -22,7 +22,7 @@ export interface HottestSlot {
 const HALF_LIFE_MS = 60_000;
 const DECAY_EVERY_MS = 5000;
 const DECAY = 0.5 ** (DECAY_EVERY_MS / HALF_LIFE_MS);
-/** Steady use counts as much as this time of undiminished use. */
+/** The mean lifetime of the decay: under steady load, a counter holds this much time's worth of use. */
 const MEAN_LIFE_MS = HALF_LIFE_MS / Math.LN2;
 
 const NOTHING = 1e-6;
@@ -69,14 +69,14 @@ export class SlotLoads {
     if (steps <= 0) return;
     this.#decayedAtMs += steps * DECAY_EVERY_MS;
     const counts = this.#counts;
-    // A count reaches zero within a few dozen steps, so a long pause costs no more than a short one.
+    // A count reaches zero within some hundred steps, which bounds the cost of a long pause.
     for (let at = 0; at < counts.length; at++)
-      // Calculations with tiny (denormal) numbers are slow.
+      // Round tiny counts to zero, because arithmetic on denormal numbers is slow.
       for (let step = 0; step < steps && counts[at]! > 0; step++)
         counts[at] = counts[at]! < NOTHING ? 0 : counts[at]! * DECAY;
   }
 
-  /** The slot that gets the most requests at present, and its share of them. Undefined: there were none. */
+  /** Returns the slot that currently gets the most requests, and its share of them, or undefined if there were no requests. */
   hottest(): HottestSlot | undefined {
     let hottest = 0;
     let requests = 0;

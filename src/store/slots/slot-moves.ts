@@ -1,18 +1,20 @@
 /**
- * Changes a group's state when slots leave or join the group. It applies the entries about them, and writes what this group knows of
- * frozen slots, besides their records, as the entry for the receiving group's log:
+ * Changes a group's state when slots leave or join the group. It applies the entries about them, and writes what this group knows
+ * of
+ * frozen slots, besides their records, as the entry for the target group's log:
  *
- *   adoptFetched = (see `slot-entries.ts`) | freeze | scripts | version varint | time varint | count varint | bucket* | floors bytes | history bytes of each slot
+ *   adoptFetched = (see `slot-entries.ts`) | freeze | scripts | version varint | time varint | count varint | bucket* | floors
+ *   bytes | history bytes of each slot
  *
  * Logs of version 0.2 and earlier have the records too, in `adopt` entries. There a slot that is too large for one entry comes in
- * parts (`slot-arrivals.ts`) before it is adopted by `adoptStaged`.
+ * parts (`slot-arrivals.ts`) before it is imported by `adoptStaged`.
  *
  * Invariants:
- * - the content of a frozen slot does not change until the receiving group has it;
- * - versions and time of the receiving group continue above the versions and time of the giving group, so that no version is used
+ * - the content of a frozen slot does not change until the target group has it;
+ * - the versions and time of the target group continue above those of the source group, so that no version is used
  *   twice and no expired key comes back;
- * - if the engines hold a slot by a later movement, the entry changes only what the group remembers, and no records;
- * - an adoption keeps only the records of complete incoming slots. A slot that the source's replica on this node has frozen may
+ * - if the engines hold a slot through a later migration, the entry changes only what the group remembers, and no records;
+ * - an import keeps only the records of complete incoming slots. A slot that the source's replica on this node has frozen may
  *   hold other records: that replica may have applied a freeze that its group has lost, or be in the middle of a snapshot.
  */
 
@@ -48,7 +50,7 @@ export interface SlotMovesHost {
   readonly missing: Pick<MissingSlots, 'delete' | 'markUndamaged'>;
   readonly incoming: Pick<IncomingSlots, 'hasFrozen'>;
   readonly arrivals: SlotArrivals;
-  /** Called for adopted slots whose records are not here. */
+  /** Called for imported slots whose records are not here. */
   declareMissing(slots: Iterable<number>): void;
   /** The lowest version that a later write can get. */
   nextVersion(): number;
@@ -112,7 +114,10 @@ export class SlotMoves {
     buckets.replaceSlots(contents);
   }
 
-  /** Adopts slots whose records most replicas have. This one fetches what it lacks from another replica of its own group. */
+  /**
+   * Imports slots whose records most replicas have fetched. This replica fetches what it lacks from another replica of its own
+   * group.
+   */
   #adoptFetched(slots: readonly SlotMove[], reader: ByteReader): void {
     const { table, buckets, arrivals, missing, incoming } = this.#host;
     const adopted = slots.filter((candidate) => table.mayAdopt(candidate));
@@ -136,7 +141,7 @@ export class SlotMoves {
     missing.markUndamaged(absent);
   }
 
-  /** Adopts a slot whose records are staged. */
+  /** Imports a slot whose records are staged. */
   #adoptStaged(moved: SlotMove, reader: ByteReader): void {
     const { arrivals, buckets, missing } = this.#host;
     if (!arrivals.isStaged(moved, readStagedParts(reader))) return;
@@ -153,7 +158,7 @@ export class SlotMoves {
     this.#host.sessions.adoptSlot(reader);
   }
 
-  /** Takes over what the giving group knows besides the content of its slots. */
+  /** Imports the source group's state other than the content of its slots. */
   #takeOver(adopted: readonly SlotMove[], reader: ByteReader, giver?: number): void {
     const { buckets, sessions, feed } = this.#host;
     const givenVersion = reader.varint();
@@ -169,7 +174,7 @@ export class SlotMoves {
     sessions.adoptSlot(new ByteReader(reader.bytes()));
   }
 
-  /** Writes the entry by which another group adopts these slots. They must be frozen. */
+  /** Encodes the entry with which another group imports these slots. They must be frozen. */
   encodeAdoptFetched(slots: readonly SlotMove[], freeze: Freeze): Buffer {
     const writer = new ByteWriter(4096);
     beginSlotEntry(writer, SLOT_ENTRY.adoptFetched, slots);
@@ -180,7 +185,10 @@ export class SlotMoves {
     return writer.take();
   }
 
-  /** Returns such an entry of another group without the scripts that this group knows, since it comes into the log here. */
+  /**
+   * Returns another group's `adoptFetched` entry without the scripts that this group already knows, before it is appended to this
+   * group's log.
+   */
   withoutKnownScripts(entry: Buffer): Buffer {
     const { slots, reader } = readSlotEntry(entry);
     const writer = new ByteWriter(entry.length);
@@ -191,7 +199,7 @@ export class SlotMoves {
     return writer.take();
   }
 
-  /** Writes what this group knows besides the content of its slots. Returns a function that writes the history of one slot. */
+  /** Writes this group's state other than the content of its slots. Returns a function that writes the history of one slot. */
   #writeKnown(writer: ByteWriter): (slot: number) => void {
     const { buckets, sessions, removed } = this.#host;
     writer.varint(this.#host.nextVersion());

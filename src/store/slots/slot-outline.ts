@@ -1,6 +1,6 @@
 /**
  * The fingerprints of a large slot, section by section. Another replica that gets them sends only the sections that differ
- * (`slot-stream.ts`). An outline is computed in small steps, and the slot must not change meanwhile.
+ * (`slot-stream.ts`). This summary is computed in small steps, and the slot must not change meanwhile.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { Engine } from '../../engine/types.js';
@@ -18,10 +18,10 @@ const MOST_SECTIONS = 65_536;
 export class SlotOutline {
   readonly #engines: ReadonlyMap<number, Engine>;
   readonly #bounds: readonly number[];
-  /** 0: the section is empty, or partly unreadable. */
+  /** A fingerprint is 0 if the section is empty or partly unreadable. */
   readonly fingerprints: number[] = [];
 
-  /** Undefined: the slot is small, or has damage that can only be repaired by replacing the whole slot. */
+  /** Returns undefined if the slot is small, or has damage that can only be repaired by replacing the whole slot. */
   static of(slot: number, buckets: OpenBuckets): SlotOutline | undefined {
     const sections = Math.ceil(buckets.keyCountInSlot(slot) / LIMITS.sectionKeys);
     if (sections < LEAST_SECTIONS) return undefined;

@@ -1,5 +1,5 @@
 /**
- * Makes missing slots (`missing-slots.ts`) whole again: with content from another replica of the group, with single repaired
+ * Repairs missing slots (`missing-slots.ts`): with content from another replica of the group, with single repaired
  * records, or with the records that all replicas together can still read.
  *
  * Invariants:
@@ -7,7 +7,7 @@
  *   bucket in it is open here or has been dropped, and the slot can catch up from the log (`late-slots.ts`);
  * - if no replica has a slot, the leader collects what each of them can still read, and the others fetch the slot from the
  *   leader. Records that no replica can read are lost: requests for their keys fail until the keys are written or deleted;
- * - a skipped command on a missing slot is remembered as applied. Its answer is corrected before any client can get it.
+ * - a skipped command on a missing slot is remembered as applied. Its reply is corrected before any client can get it.
  */
 
 import { ByteReader } from '../../base/bytes.js';
@@ -25,13 +25,13 @@ import { fillGaps, forgetContent, loseDamage, type RemainsPart, type RemainsSour
 import { SlotSurvey } from './slot-survey.js';
 
 /**
- * What became of a part of another replica's remains. `newer`: they are newer than the records here, and replace them. All other
- * replicas have to give theirs again.
+ * The outcome of adding a part of another replica's salvaged records. `newer` means that they are newer than the local records
+ * and replace them, so all other replicas must send theirs again.
  */
 export type RemainsOutcome = 'taken' | 'newer' | 'refused';
 
 export interface SlotRepairsHost {
-  /** Has the version of the next command. */
+  /** Provides the version of the next command. */
   readonly runner: Pick<CommandRunner, 'version'>;
   readonly buckets: OpenBuckets;
   readonly sessions: SessionTable;
@@ -49,14 +49,14 @@ export class SlotRepairs implements RemainsSource {
     this.#host = host;
   }
 
-  /** The last change of the state as of the entry from which on content is useful. */
+  /** The last change of the state as of the earliest log index at which fetched content is usable. */
   get neededChange(): LastChange | undefined {
     return this.#host.missing.lastChange;
   }
 
   /**
-   * The content of a missing slot is in place, as of entry `index`, which has been applied here too. `history`: what the other
-   * replica remembers of the slot besides its records. False: the content is too old.
+   * Called when the content of a missing slot is in place, as of entry `index`, which has been applied here too. `history` is
+   * what the other replica remembers of the slot besides its records. Returns false if the content is too old.
    */
   complete(slot: number, index: number, history: Buffer): boolean {
     const { removed, sessions } = this.#host;
@@ -68,7 +68,7 @@ export class SlotRepairs implements RemainsSource {
     return true;
   }
 
-  /** The entry from which on content is useful for this slot. */
+  /** Returns the earliest log index as of which fetched content is usable for this slot. */
   sinceOf(slot: number): number | undefined {
     return this.#host.missing.sinceOf(slot);
   }
@@ -83,12 +83,12 @@ export class SlotRepairs implements RemainsSource {
     return this.#host.late.slots;
   }
 
-  /** Tells the slots that are missing because of damage from those that this replica has not received. */
+  /** Records whether a slot is missing because of damage, or because this replica has not received it. */
   get causes(): Pick<MissingSlots, 'markDamaged' | 'markUndamaged'> {
     return this.#host.missing;
   }
 
-  /** Lets late slots catch up, by at most `maxBytes` of the log. Returns the number of damaged slots that are whole again. */
+  /** Lets late slots catch up, by at most `maxBytes` of the log. Returns the number of damaged slots that are now repaired. */
   catchUp(payloadOf: PayloadOf, maxBytes: number): number {
     const slots = this.#host.late.catchUp(payloadOf, maxBytes);
     const repaired = slots.filter((slot) => this.#host.missing.isDamaged(slot));
@@ -107,7 +107,7 @@ export class SlotRepairs implements RemainsSource {
     for (const slot of slots) if (this.#isUndamaged(slot)) this.#recordsAreHere(slot);
   }
 
-  /** Damage that has not been found yet is found and repaired like that in any other slot. */
+  /** Checks only known damage. Damage that is still undetected will be found and repaired as in any other slot. */
   #isUndamaged(slot: number): boolean {
     const { buckets, missing } = this.#host;
     const isWhole = (): boolean => {
@@ -118,55 +118,55 @@ export class SlotRepairs implements RemainsSource {
     return missing.isCurrent(slot) && unlessDamaged(isWhole) === true;
   }
 
-  /** The records here are complete, apart from lost ones. The log brings the slot up to date. */
+  /** Called when the local records are complete, apart from lost ones. The log then brings the slot up to date. */
   #recordsAreHere(slot: number): void {
     const { missing, late } = this.#host;
-    // A slot without this went missing a moment ago, and has missed no command.
+    // A slot without a `since` index has only just gone missing, and has missed no command.
     if (this.sinceOf(slot) === undefined) this.#areWhole([slot]);
     else late.addBefore(slot, missing.ageOf(slot)?.from ?? 0);
   }
 
-  // Remains
+  // Salvaged records
 
   get buckets(): OpenBuckets {
     return this.#host.buckets;
   }
 
-  /** The age of the records that are here of a missing slot; undefined: they are of no use. */
+  /** Returns the age of the local records of a missing slot, or undefined if they are unusable. */
   ageOf(slot: number): RecordsAge | undefined {
     const { missing, runner } = this.#host;
     const age = missing.ageOf(slot);
     return age && { from: age.from, to: Math.min(age.to, runner.version) };
   }
 
-  /** Finds all damage in the records that are here. It has to be complete before `addRemains`. */
+  /** Starts a search for all damage in the local records. It must be complete before `addRemains` is called. */
   survey(slot: number): SlotSurvey {
     const bucketIds = this.ageOf(slot) === undefined ? [] : this.buckets.ids();
     return new SlotSurvey(slot, this.buckets, bucketIds);
   }
 
   /**
-   * Adds what another replica can still read to the records that can be read here. `bucketIds`: all buckets there. The other
-   * replica must not have applied more entries than this one.
+   * Adds what another replica can still read to the records that can be read here. `bucketIds` lists all buckets of that replica.
+   * The other replica must not have applied more entries than this one.
    */
   addRemains(slot: number, part: RemainsPart, bucketIds: ReadonlySet<number>): RemainsOutcome {
     const { buckets, missing, removed } = this.#host;
     if (this.sinceOf(slot) === undefined) return 'refused';
     const [own, theirs] = [missing.ageOf(slot), part.age];
-    // Nothing there is of use here.
+    // The other replica's records are unusable, or older than the local ones.
     if (theirs === undefined || (own !== undefined && theirs.to < own.from)) return 'taken';
     const isNewer = own === undefined || theirs.from > own.to;
     if (isNewer) {
       if (!part.isFirst) return 'refused';
       this.#forget(slot);
-      // The removals since then are not known here.
+      // This replica does not know which keys were removed since its own records were current.
       removed.noteNow(slot);
       missing.setAge(slot, theirs);
     }
     const keyspace = buckets.target(part.bucketId);
     if (keyspace !== undefined) fillGaps(keyspace, part);
     if (part.isLast)
-      // The bucket was empty when it was opened.
+      // A bucket that the other replica does not have yet was empty when it was opened, so nothing in it is lost.
       for (const [id, { keyspace: other }] of buckets.entries())
         if (!bucketIds.has(ownerIdOf(id)))
           other.engine.damage.restrictTo(NO_DAMAGE, firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));

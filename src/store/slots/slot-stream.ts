@@ -1,18 +1,18 @@
 /**
  * Reads a slot in parts for another replica, while commands keep changing the slot. The slot can be of any size.
  *
- * The stream reads records in the order of their tokens. When a command changes a record that has been read already, the stream
+ * The stream reads records in the order of their key hashes. When a command changes a record that has been read already, the stream
  * notes the key and reads the record again later. When only little is left, the stream reads all of it at once. From then on it
  * is *fixed*: the remaining parts come from memory.
  *
  *   part = replaced u8 | rest | count varint, bucketId varint * | records (`slot-records.ts`)
  *
- * A part can start by replacing the whole slot or one *section*, which is a range of tokens. The receiver can tell the
- * fingerprints of its sections, and then the stream leaves out equal ones. The listed buckets have been emptied since the
- * previous part. A record with version 0 that expires at 1 stands for a removed key.
+ * A part can start by replacing the whole slot or one *section*, which is a range of key hashes. The receiver can send the
+ * fingerprints of its sections, and then the stream skips equal ones. The listed buckets have been emptied since the previous
+ * part. A record with version 0 that expires at 1 stands for a removed key.
  *
  * Invariants:
- * - all parts together, put in place in order, give the slot as it was when the stream was fixed;
+ * - all parts together, applied in order, give the slot as it was when the stream was fixed;
  * - memory is bounded. The stream holds noted keys, and at the end about as many values as commands write while one part is being
  *   sent.
  */
@@ -32,11 +32,11 @@ import { readSlotRecords, writeSlotRecords } from './slot-records.js';
 const REPLACED = {
   nothing: 0,
   all: 1,
-  /** The first token of the section and the first token behind it follow, as varints. */
+  /** The section's first key hash and its exclusive end follow, as varints. */
   section: 2,
 } as const;
 
-/** Sections that one part compares, about. */
+/** The approximate number of sections that are compared for one part. */
 const SECTIONS_AT_ONCE = 10;
 
 /** Amount of data that the stream reads at once to finish. It grows when commands change records faster than parts are sent. */
@@ -49,9 +49,9 @@ const LOST: EngineRecord = { value: NOTHING, version: 0, expiresAtMs: 0 };
 
 interface Reading {
   readonly engine: Engine;
-  /** Records before this token have been read. */
+  /** Records before this key hash have been read. */
   nextToken: number;
-  /** Number of keys before that token. */
+  /** The number of keys before `nextToken`. */
   keyCount: number;
 }
 
@@ -67,11 +67,11 @@ export interface SlotStreamOptions {
   /** Engines by bucket. */
   readonly engines: Iterable<readonly [number, Engine]>;
   readonly copies: RecordCopies;
-  /** The receiver's fingerprints of equally long sections; 0: unknown. Default: the receiver has nothing. */
+  /** The receiver's fingerprints of equally long sections, with 0 for unknown. By default the receiver has nothing. */
   readonly heldSections?: readonly number[];
 }
 
-/** The first token of each section of a slot, and the end of the slot. */
+/** The first key hash of each section of a slot, and the end of the slot. */
 export function sectionsOf(slot: number, count: number): number[] {
   const [from, to] = [firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1)];
   return Array.from(
@@ -92,9 +92,9 @@ export class SlotStream implements RecordWatcher {
   #sections: readonly number[];
   /** Position of the current section. Earlier sections have been read, or are equal at the receiver. */
   #section = 0;
-  /** Has the stream started to read the current section? */
+  /** Whether the stream has started to read the current section. */
   #isSectionOpen = false;
-  /** Will the next part be the first one of the current section? */
+  /** Whether the next part is the first one of the current section. */
   #isSectionNew = false;
   /** The last part has compared many keys. The caller should let other work run before the next part. */
   needsPause = false;
@@ -123,17 +123,17 @@ export class SlotStream implements RecordWatcher {
     copies.begin(this);
   }
 
-  /** Do all parts together, sent and remaining, show the slot as of one moment? */
+  /** Whether all parts together, sent and remaining, are a snapshot of the slot at one moment. */
   get isFixed(): boolean {
     return this.#rest !== undefined;
   }
 
-  /** Has everything been sent? */
+  /** Whether everything has been sent. */
   get isDone(): boolean {
     return this.#rest?.length === 0;
   }
 
-  /** Are only recent changes left? */
+  /** Whether only recent changes are left. */
   get isNearEnd(): boolean {
     return this.isFixed || (this.#isRead && this.#isLittleLeft);
   }
@@ -142,7 +142,7 @@ export class SlotStream implements RecordWatcher {
     return this.#notedBytes + this.#changedBytes <= this.#restBytes;
   }
 
-  /** Has the stream passed all sections? */
+  /** Whether the stream has passed all sections. */
   get #isRead(): boolean {
     return this.#section >= this.#sections.length - 1;
   }
@@ -158,7 +158,7 @@ export class SlotStream implements RecordWatcher {
 
   /**
    * Writes the next part: at least one record, and more until the writer holds `limitBytes`. Throws `RecordDamaged` if a record
-   * cannot be read. `mayEnd`: the stream may become fixed when little is left.
+   * cannot be read. With `mayEnd`, the stream may become fixed when little is left.
    */
   write(writer: PartsWriter, limitBytes: number, mayEnd = true): void {
     this.needsPause = false;

@@ -1,13 +1,13 @@
 /**
- * Knows the standing of each slot in a group's log, and whether this node's engines hold the slot for the group.
+ * Tracks the state (`STANDING`) of each slot in a group's log, and whether this node's engines hold the slot for the group.
  *
- * An *adopt* entry brings a slot to the group, and a *freeze* entry starts its move to another group. From the freeze on the
- * group refuses commands on the slot, and keeps the content for the receiving group until a *forget* entry.
+ * An *adopt* entry imports a slot into the group, and a *freeze* entry starts its migration to another group. From the freeze on,
+ * the group rejects commands on the slot, and keeps the content for the target group until a *forget* entry.
  *
  * Invariants:
  * - the log alone determines which slots the group owns;
- * - each movement has an effect once, even if its entry is repeated, and none after a later movement;
- * - after another group has overtaken the slot on this node (`slot-holders.ts`), the content does not belong to this group until
+ * - each migration takes effect once, even if its entry is repeated, and has no effect after a later migration;
+ * - after another group has taken over the slot on this node (`slot-holders.ts`), the content does not belong to this group until
  *   the slot is adopted again.
  */
 import { type ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
@@ -22,17 +22,17 @@ export const STANDING = {
   absent: 0,
   /** The group owns the slot, and this node's engines hold it. */
   owned: 1,
-  /** The slot is moving to another group, and this node's engines still hold it. */
+  /** The slot is migrating to another group, and this node's engines still hold it. */
   frozen: 2,
   /**
    * The group owns the slot according to its log here. But the log is behind: a later owner already holds the slot on this node.
    */
   overtaken: 3,
-  /** The slot is moving, and a later owner already holds it on this node. */
+  /** The slot is migrating to another group, and a later owner already holds it on this node. */
   gone: 4,
-  /** On its way into the group, which has all of it (`slot-arrivals.ts`); held here. */
+  /** The slot is being imported: the group has received all of it (`slot-arrivals.ts`), and this node's engines hold it. */
   arriving: 5,
-  /** The same, and a later owner holds it on this node already. */
+  /** Like `arriving`, but a later owner already holds the slot on this node. */
   arrivingLate: 6,
 } as const;
 
@@ -54,12 +54,12 @@ export class SlotTable implements SlotHolder {
   readonly #holders: SlotHolders;
   /** Includes `NO_SLOT` for commands without a key, which every group owns. */
   readonly #standings = new Uint8Array(NO_SLOT + 1);
-  /** The movement that brought each slot to the group. */
+  /** The number of the migration that brought each slot to the group. */
   readonly #arrivals = new Float64Array(SLOT_COUNT);
-  /** The latest movement of each slot in the log, to or from this group. */
+  /** The number of each slot's latest migration in the log, to or from this group. */
   readonly #moves = new Float64Array(SLOT_COUNT);
   #tag: number | undefined;
-  /** The encoded table; undefined: it has changed since it was encoded. */
+  /** The cached encoding of the table, or undefined if the table has changed since. */
   #written: Buffer | undefined;
   /** Number of slots that are frozen or gone. */
   #leavingCount = 0;
@@ -68,7 +68,8 @@ export class SlotTable implements SlotHolder {
   #isStarting = true;
 
   /**
-   * `onOvertaken`: called before another group of this node writes its own content of the slot. `isWhole`: is all of a held slot here?
+   * `onOvertaken` is called before another group of this node writes its own content of the slot. `isWhole` returns whether this
+   * node has all of a held slot.
    */
   constructor(
     initial: readonly SlotRange[],
@@ -130,13 +131,13 @@ export class SlotTable implements SlotHolder {
     this.#onOvertaken(slot);
   }
 
-  /** Another group has the slot already, so it could not be fetched with the state. */
+  /** Gives up a slot that could not be fetched with a snapshot, because another group already has it. */
   leave(slot: number): void {
     this.overtaken(slot);
     this.#holders.release(slot, this);
   }
 
-  /** `slot`: a slot, or `NO_SLOT`, which is always owned. */
+  /** `slot` may also be `NO_SLOT`, which is always owned. */
   isOwnedHere(slot: number): boolean {
     return this.#standings[slot] === STANDING.owned;
   }
@@ -145,7 +146,7 @@ export class SlotTable implements SlotHolder {
     return this.#standings[slot] as Standing;
   }
 
-  /** Do the engines hold the slot for this group? */
+  /** Returns whether the engines hold the slot for this group. */
   isHeld(slot: number): boolean {
     return LATE.has(this.standingOf(slot));
   }
@@ -154,17 +155,17 @@ export class SlotTable implements SlotHolder {
     return this.#standings[slot] === STANDING.frozen && this.#moves[slot] === move && this.#isWhole(slot);
   }
 
-  /** Does this node have all of the slot for the group that gets it by this movement, whichever group holds it here? */
+  /** Returns whether any group on this node holds all of the slot, as the source group froze it for this migration. */
   isFrozenOnNode(slot: number, move: number): boolean {
     return this.#holders.hasFrozen(slot, move);
   }
 
-  /** Has the group given the slot away by this movement or a later one, without holding it on this node? */
+  /** Returns whether the group has given the slot away in this migration or a later one, and does not hold it on this node. */
   hasLeft({ slot, move }: SlotMove): boolean {
     return this.#moves[slot]! >= move && !this.isHeld(slot);
   }
 
-  /** Has the group given the slot away by exactly this movement, and not forgotten it yet? */
+  /** Returns whether the group has given the slot away in exactly this migration, and has not forgotten it yet. */
   isLeaving({ slot, move }: SlotMove): boolean {
     const standing = this.#standings[slot];
     return (standing === STANDING.frozen || standing === STANDING.gone) && this.#moves[slot] === move;
@@ -180,12 +181,12 @@ export class SlotTable implements SlotHolder {
     return held;
   }
 
-  /** The movement that brought the slot; 0: the group had it from the beginning. */
+  /** Returns the number of the migration that brought the slot, or 0 if the group had it from the beginning. */
   arrivalOf(slot: number): number {
     return this.#arrivals[slot]!;
   }
 
-  /** The latest movement of the slot in the log; 0: the slot has never moved. */
+  /** Returns the number of the slot's latest migration in the log, or 0 if it has never migrated. */
   moveOf(slot: number): number {
     return this.#moves[slot]!;
   }
@@ -194,7 +195,7 @@ export class SlotTable implements SlotHolder {
     return this.#leavingCount > 0;
   }
 
-  /** Slots that the group has given away and not forgotten yet, with their movements. */
+  /** Returns the slots that the group has given away and not forgotten yet, with their migration numbers. */
   leaving(): { readonly slot: number; readonly move: number }[] {
     if (this.#leavingCount === 0) return [];
     const leaving: { slot: number; move: number }[] = [];
@@ -226,7 +227,7 @@ export class SlotTable implements SlotHolder {
     this.#changed();
   }
 
-  /** Would an adopt entry with this movement have an effect? */
+  /** Returns whether an adopt entry for this migration would have an effect. */
   mayAdopt({ slot, move }: SlotMove): boolean {
     const isArriving = this.#standings[slot]! >= STANDING.arriving;
     return move > this.#moves[slot]! && !this.slots.owns(slot) && !isArriving;
@@ -242,7 +243,7 @@ export class SlotTable implements SlotHolder {
     this.#changed();
   }
 
-  /** All of the slot is in the group's log, and not yet where commands look for it. */
+  /** Marks a slot whose records are all in the group's log, but not yet in the tables that commands read. */
   beginArrival({ slot, move }: SlotMove): void {
     this.#arrivals[slot] = move;
     this.#set(slot, STANDING.arriving);
@@ -256,8 +257,8 @@ export class SlotTable implements SlotHolder {
   }
 
   /**
-   * Forgets slots that were given away by exactly these movements. `drop` is called for each one, and learns whether the engines
-   * held it until now.
+   * Forgets slots that were given away in exactly these migrations. `drop` is called for each one, with whether the engines held
+   * it until now.
    */
   forget(slots: readonly SlotMove[], drop: (slot: number, wasHeld: boolean) => void): void {
     for (const { slot, move } of slots) {
@@ -273,7 +274,7 @@ export class SlotTable implements SlotHolder {
 
   // Checkpoints and snapshots
 
-  /** Does this node still hold the slot by this movement? */
+  /** Returns whether this node still holds the slot as it arrived in migration `arrival`. */
   isHeldSince(slot: number, arrival: number): boolean {
     return this.isHeld(slot) && this.#arrivals[slot] === arrival;
   }
@@ -337,13 +338,13 @@ export class SlotTable implements SlotHolder {
   }
 }
 
-/** A slot and the number of one of its movements. */
+/** A slot and the number of one of its migrations. */
 export interface SlotMove {
   readonly slot: number;
   readonly move: number;
 }
 
-/** Computes a number that tells sets of slots apart. */
+/** Computes a hash of a set of slots. */
 export function tagOfSlots(ranges: readonly SlotRange[]): number {
   let tag = 0;
   for (const { first, last } of ranges) tag = mix32(tag ^ mix32(first * SLOT_COUNT + last + 1));

@@ -7,9 +7,10 @@
  *   bucket  = bucketId varint | count varint | effect * count
  *   effect  = flags u8 | key bytes | [value bytes | expiresAtMs varint] | [commandId varint]
  *
- * Bit 0 of the flags says that a value follows; without it the record is removed. The other bits are 0, or one more than the type of
+ * Bit 0 of the flags says that a value follows; without it the record is removed. The other bits are 0, or one more than the type
+ * of
  * the event that watchers get. Written records get the version of the command. Elements come before the keys that own them, so a
- * large string is complete when its watchers are told.
+ * large string is complete when its watchers are notified.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import type { EngineRecord } from '../../engine/types.js';
@@ -35,7 +36,10 @@ export interface BucketEffects {
 
 export interface EffectSink {
   noteRemoval(removal: Removal): void;
-  /** Returns undefined for a bucket that has been dropped since, which a late slot may meet. */
+  /**
+   * Returns undefined if the bucket has since been dropped, which can happen when the entry is applied late for a slot that was
+   * missing.
+   */
   openBucket(bucketId: number): { applyEffect(effect: Effect): void } | undefined;
 }
 

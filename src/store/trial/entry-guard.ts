@@ -1,9 +1,10 @@
 /**
- * Decides whether the commands of an entry meet the state that their trial has seen. From the first one that does not, the rest of the
- * entry is *outdated*: it changes nothing, no session remembers it, and its proposer tries it again in the same order.
+ * Decides whether the commands of an entry apply to the same state that their trial ran on. From the first one that does not, the
+ * rest of the entry is *outdated*: it changes nothing, no session remembers it, and its proposer retries it in the same order.
  *
- * A trial assumes that no other entry comes before its own, that the writes which it has run are applied, and that its placeholders are
- * repeats. Every replica checks all three, so a wrong prediction of the leader costs a retry and never correctness.
+ * A trial assumes that no other entry comes before its own, that the writes which it has run are applied, and that its
+ * placeholders are duplicates of applied commands. Every replica checks all three, so a wrong prediction by the leader costs a
+ * retry and never correctness.
  */
 import { levelOfMark } from '../../base/levels.js';
 import { parseCount } from '../arguments.js';

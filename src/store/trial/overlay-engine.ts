@@ -39,11 +39,11 @@ interface WrittenKey {
 }
 
 export interface OverlayHost {
-  /** Is called for each access with the bytes that it handles, and may end the trial by throwing. */
+  /** Called for each access with the number of bytes that it handles. It may end the trial by throwing. */
   meter(bytes: number): void;
-  /** Is called when a record is fetched from the stored engine, and when a command first writes it. */
+  /** Called when a record is fetched from the stored engine, and when a command first writes it. */
   countRecord(valueBytes: number): void;
-  /** Is called with the number of bytes by which the effects of the running command have grown or shrunk. */
+  /** Called with the number of bytes by which the effects of the running command have grown or shrunk. */
   noteEffectBytes(bytes: number): void;
 }
 
@@ -76,7 +76,10 @@ export class OverlayEngine implements Engine {
   #pending: WrittenKey[] = [];
   /** The stored keys that were read, in engines that track their use. */
   readonly #used = new Map<string, number>();
-  /** Stored records that were read lately, and keys without one. Scripts read the same keys again and again, and then write them. */
+  /**
+   * A cache of recently read stored records, including absent keys. Scripts often read the same keys repeatedly, and then write
+   * them.
+   */
   readonly #recent = new Map<string, EngineRecord | undefined>();
   #recentBytes = 0;
   /** The last key for which the stored engine had no version. Unlike a read, that does not check for hidden damage. */

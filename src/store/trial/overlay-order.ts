@@ -60,7 +60,8 @@ export class OverlayOrder implements KeyRanks {
 
   keyAt(rank: number): Buffer | undefined {
     this.#meter(0);
-    // Callers count from a key whose rank they have just asked for, and mostly the trial has changed nothing in between.
+    // Fast path: callers count from a key whose rank they have just requested, and usually the trial has changed nothing between
+    // the two keys.
     const guess = this.#stored.keyAt(rank - this.#lastShift);
     if (guess !== undefined) {
       const name = toName(guess);
@@ -133,7 +134,7 @@ export class OverlayOrder implements KeyRanks {
     }
   }
 
-  /** Returns the part of a range from the next key on that follows a removed one and is kept. */
+  /** Returns the rest of a range, starting at the first key after the removed `key` that has not been removed. */
   #skipRemoved({ from, to }: KeyRange, key: Buffer, isReverse: boolean): KeyRange | undefined {
     const keptBefore = this.#stored.rankOf(key) - this.#removed.countBefore(toName(key));
     const next = this.#findKept(isReverse ? keptBefore - 1 : keptBefore);

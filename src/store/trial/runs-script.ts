@@ -15,7 +15,10 @@ function isEval(commandId: number): boolean {
   return commandId === quoinEval.id || commandId === quoinEvalRo.id;
 }
 
-/** Returns whether a command may run a script. The commands of a transaction in chunks cannot be seen, so that one always may. */
+/**
+ * Returns whether a command may run a script. The commands of a chunked transaction cannot be inspected, so it is assumed to run
+ * one.
+ */
 export function mayRunScript(definition: CommandDefinition, args: readonly Buffer[]): boolean {
   if (definition === quoinExec) {
     const transaction = parseTransaction(args[1]!);

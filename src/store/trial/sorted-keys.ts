@@ -1,6 +1,7 @@
 /**
  * A sorted set of byte strings with access by rank. The strings are latin-1, so JavaScript orders them by their bytes. They are
- * kept in chunks, which keeps an insertion cheap also among millions of them, and are sorted in only when the order is needed.
+ * kept in chunks, which keeps an insertion cheap also among millions of them, and new ones are only sorted in when the order is
+ * needed.
  */
 
 const MAX_CHUNK_LENGTH = 512;
@@ -33,7 +34,7 @@ export class SortedKeys {
   size = 0;
   /** No chunk is empty. */
   readonly #chunks: string[][] = [];
-  /** The rank of each chunk's first key. A change cuts this list off, and `#rankChunks` completes it again. */
+  /** The rank of each chunk's first key. A change truncates this list, and `#rankChunks` completes it again. */
   readonly #firstRanks: number[] = [];
   readonly #unsorted = new Set<string>();
   /** The chunk that the last search has found. The next key is often in the same one. */

@@ -58,7 +58,7 @@ export class TrialFeed extends ChangeFeed {
   }
 }
 
-/** Knows the sources that earlier commands of the trial have brought, and lists those that the running command uses. */
+/** Remembers the script sources that earlier commands of the trial carried, and lists those that the running command uses. */
 export class TrialSources extends ScriptSources {
   used: UsedScript[] = [];
   readonly #stored: ScriptSources;
@@ -85,7 +85,7 @@ export function scriptEnded(reason: string): ErrorReply {
 }
 
 export class TrialScripts extends Scripts {
-  /** The SHA-1 of the script that the running command has begun last. */
+  /** The SHA-1 of the script that the running command started most recently. */
   running: string | undefined;
   readonly #sources: TrialSources;
   readonly #isBlocked: (hash: string) => boolean;

@@ -155,7 +155,7 @@ export class Trial implements OverlayHost {
       this.#run(command, position);
       return true;
     } catch {
-      // The command runs again when its entry is applied, and meets the same cause there.
+      // The command runs again when its entry is applied, and hits the same error there.
       return false;
     }
   }
@@ -186,7 +186,7 @@ export class Trial implements OverlayHost {
       if (isOfElements(bucketId)) buckets.unshift({ bucketId, effects });
       else buckets.push({ bucketId, effects });
     }
-    // A successor must be able to repeat the reply only if the command has changed something: it may have popped an element.
+    // A new leader must be able to repeat the reply only if the command has changed something, for example popped an element.
     const isLogged = buckets.length > 0 || !isLongerThan(reply, LIMITS.maxRememberedReplyBytes);
     if (isLogged && isLongerThan(reply, LIMITS.maxEffectsBytes - this.#effectBytes))
       throw new ScriptEnded(`${TOO_MANY_EFFECTS}, with its reply`);
@@ -205,7 +205,7 @@ export class Trial implements OverlayHost {
     return [firstKeyIn(definition, args)!, effects, reply, ...this.#sources.used.map(encodeUsedScript)];
   }
 
-  /** The SHA-1 of the script that the last command has begun last. Undefined when it has begun none. */
+  /** The SHA-1 of the script that the last command started most recently, or undefined if it started none. */
   get lastScript(): string | undefined {
     return this.#scripts.running;
   }
@@ -216,7 +216,7 @@ export class Trial implements OverlayHost {
   }
 }
 
-/** Commands on whole buckets need more than an overlay has. */
+/** Returns whether a trial can run the command. An overlay does not support commands on whole buckets. */
 function isTriable({ definition }: BucketCommand): boolean {
   return definition.scope !== 'all-groups' || definition.name === 'quoin.load-script';
 }

@@ -20,7 +20,7 @@ export function cos(radians: number): number {
   return sin(Math.PI / 2 - Math.abs(radians));
 }
 
-/** `value`: from 0 to 1. */
+/** `value` must be from 0 to 1. */
 export function asin(value: number): number {
   if (value > 0.5) return Math.PI / 2 - 2 * asin(Math.sqrt((1 - value) / 2));
   let factor = 1;

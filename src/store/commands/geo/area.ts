@@ -23,7 +23,7 @@ import {
 
 /** Half of the equator in the Mercator projection. */
 const HALF_MAP_METERS = 20037726.37;
-/** Steps to the east and to the north. */
+/** The offsets, to the east and to the north, of a cell and its eight neighbours. */
 const AROUND = [
   [0, 0],
   [0, 1],
@@ -92,7 +92,7 @@ function cellsFor(centre: Place, extent: Extent): Cell[] {
   return [middle, ...steps.map(([eastward, northward]) => beside(eastward, northward))];
 }
 
-/** From the centre; undefined: the place is outside. */
+/** Returns the distance of a location from the centre, or undefined if it is outside the area. */
 function distanceWithin(centre: Place, extent: Extent, place: Place): number | undefined {
   if (extent.isCircle) {
     const meters = metersBetween(centre, place);
@@ -115,7 +115,7 @@ export function* findSpans(set: SortedSet, centre: Place, extent: Extent): Gener
     });
 }
 
-/** The first `limit` members that the search meets. */
+/** Returns the first `limit` members that the search finds in the area. */
 export function membersWithin(set: SortedSet, centre: Place, extent: Extent, limit: number): FoundMember[] {
   const found: FoundMember[] = [];
   for (const { first, end } of findSpans(set, centre, extent)) {

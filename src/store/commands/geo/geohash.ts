@@ -1,10 +1,10 @@
 /**
- * Places on the earth as scores of a sorted set, as Redis stores them: longitude and latitude are each cut into 2^26 steps, and the bits of the two
- * numbers alternate (a geohash). Places of one cell of a coarser grid have adjacent scores.
+ * Geographic locations as scores of a sorted set, as Redis stores them: longitude and latitude are each cut into 2^26 steps, and
+ * the bits of the two numbers alternate (a geohash). Locations in one cell of a coarser grid have adjacent scores.
  */
 import { asin, cos, sin } from './angles.js';
 
-/** Degrees. */
+/** A geographic location, in degrees. */
 export interface Place {
   readonly longitude: number;
   readonly latitude: number;
@@ -45,7 +45,7 @@ export function farCornerOf({ column, row, bits }: Cell): Place {
   return cornerOf({ column: column + 1, row: row + 1, bits });
 }
 
-/** The least score of the places in a cell. */
+/** Returns the lowest score of the locations in a cell. */
 export function scoreOfCell({ column, row, bits }: Cell): number {
   let hash = 0;
   // The eastern and northern edges of the map are one step beyond the grid.
@@ -57,7 +57,10 @@ export function scoresInCell(bits: number): number {
   return 2 ** (2 * (FINEST_BITS - bits));
 }
 
-/** The middle of the finest cell with this score. ZADD can store any score: one outside of the map gives a place at its edge. */
+/**
+ * Returns the centre of the finest cell with this score. ZADD can store any score: one outside of the map gives a location at its
+ * edge.
+ */
 export function placeOfScore(score: number): Place {
   let rest = Math.floor(Math.min(Math.max(0, score), 2 ** 64 - 2 ** 11));
   const cell = { column: 0, row: 0, bits: FINEST_BITS };
@@ -72,7 +75,10 @@ export function placeOfScore(score: number): Place {
   };
 }
 
-/** The usual geohash, whose latitudes reach the poles. A score has too few bits for the last of its 11 characters, which is always 0. */
+/**
+ * Returns the standard geohash, whose latitudes reach the poles. A score has too few bits for the last of its 11 characters,
+ * which is always 0.
+ */
 export function geohashText(place: Place): string {
   const hash = scoreOfCell(cellOf(place, FINEST_BITS, 90));
   const characters = Array.from(
@@ -82,12 +88,12 @@ export function geohashText(place: Place): string {
   return `${characters.join('')}0`;
 }
 
-/** Along a meridian. */
+/** Returns the distance along a meridian. */
 export function metersBetweenLatitudes(one: number, other: number): number {
   return EARTH_RADIUS_METERS * Math.abs(other * RADIANS_PER_DEGREE - one * RADIANS_PER_DEGREE);
 }
 
-/** On a sphere, by the haversine formula. */
+/** Returns the great-circle distance, by the haversine formula. */
 export function metersBetween(one: Place, other: Place): number {
   const across = sin((other.longitude * RADIANS_PER_DEGREE - one.longitude * RADIANS_PER_DEGREE) / 2);
   if (across === 0) return metersBetweenLatitudes(one.latitude, other.latitude);

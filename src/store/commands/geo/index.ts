@@ -1,4 +1,4 @@
-/** The commands on places, which are members of sorted sets; their ids are from 450 to 469. */
+/** The GEO commands, whose locations are members of sorted sets. Their ids are from 450 to 469. */
 import type { CommandDefinition } from '../../command.js';
 import { geoadd, geodist, geohash, geopos } from './members.js';
 import { GEO_SEARCHES } from './search.js';

@@ -16,7 +16,7 @@ import {
 } from './geohash.js';
 import { distanceReply, parsePlace, parseUnit, placeReply } from './words.js';
 
-/** The arguments of the ZADD that does the same. */
+/** Translates the arguments of GEOADD to those of the equivalent ZADD. */
 function asScores(args: readonly Buffer[]): Buffer[] | ErrorReply {
   let at = 1;
   while (at < args.length && ['NX', 'XX', 'CH'].some((option) => isWord(args[at]!, option))) at++;
@@ -53,7 +53,7 @@ export const geoadd: CommandDefinition = {
   },
 };
 
-/** Undefined for a member that is not there. */
+/** Returns the location of each member, or undefined for one that does not exist. */
 function placesOf(keyspace: KeySpace, [key, ...members]: readonly Buffer[]): (Place | undefined)[] {
   const set = SortedSet.find(keyspace, key!);
   return members.map((member) => {

@@ -9,7 +9,7 @@ import { parsePlace, parseUnit } from './words.js';
 
 export interface SearchForm {
   readonly name: string;
-  /** What follows the key; `options`: centre and extent are among the options. */
+  /** What follows the key. With `options`, the centre and the extent are given as options. */
   readonly centre: 'place' | 'member' | 'options';
   /** Where a destination is named: in an option, or before the key. */
   readonly destination?: 'option' | 'first';
@@ -19,7 +19,7 @@ const FLAGS = ['WITHDIST', 'WITHHASH', 'WITHCOORD', 'ANY'] as const;
 
 export interface SearchRequest {
   readonly key: Buffer;
-  /** A place, or the member whose place it is. */
+  /** A location, or the member whose location is the centre. */
   readonly centre: Place | Buffer;
   readonly extent: Extent;
   readonly unitMeters: number;
@@ -27,7 +27,7 @@ export interface SearchRequest {
   /** 1: the nearest first; -1: the farthest first; 0: as they are found. */
   readonly direction: number;
   readonly count: number;
-  /** Index of the destination. */
+  /** The index of the destination key among the arguments. */
   readonly storeAt: number | undefined;
   readonly storesDistances: boolean;
 }
@@ -108,7 +108,7 @@ class SearchReader {
     return word;
   }
 
-  /** Skips the option if it is next, and has this many values behind it. */
+  /** Consumes the option, and returns true, if it is the next argument and at least `values` arguments follow it. */
   #takes(option: string, values = 0): boolean {
     const isNext = this.#at + values < this.#args.length && isWord(this.#args[this.#at]!, option);
     if (isNext) this.#at++;
@@ -141,7 +141,7 @@ class SearchReader {
     this.#extent = { isCircle, halfWidthMeters: halfWidth * meters, halfHeightMeters: halfHeight * meters };
   }
 
-  // Each of these returns false when the next word is not one of its options.
+  // Each of these returns false when the next argument is not one of its options.
 
   #readCommonOption(): boolean {
     const flag = FLAGS.find((option) => this.#takes(option));
@@ -165,7 +165,7 @@ class SearchReader {
     return true;
   }
 
-  /** An option may be repeated, but not joined by its alternative. */
+  /** An option may be repeated, but not combined with its alternative. */
   #readArea(): boolean {
     if (this.#form.centre !== 'options') return false;
     const isMember = this.#centre && Buffer.isBuffer(this.#centre);

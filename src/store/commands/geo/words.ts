@@ -1,4 +1,4 @@
-/** Places, units and distances in the arguments and replies of the GEO commands. */
+/** Locations, units and distances in the arguments and replies of the GEO commands. */
 import { isWord, NOT_A_FLOAT } from '../../arguments.js';
 import { parseScore } from '../../collections/scores.js';
 import { DoubleReply, ErrorReply, type Reply } from '../../reply.js';
@@ -21,7 +21,7 @@ export function parsePlace(longitudeWord: Buffer, latitudeWord: Buffer): Place |
   return ErrorReply.of('WRONG_ARGUMENTS', `invalid longitude,latitude pair ${pair}`);
 }
 
-/** Returns the meters of the unit. */
+/** Returns the length of the unit in meters. */
 export function parseUnit(word: Buffer): number | ErrorReply {
   return UNITS.find(([name]) => isWord(word, name))?.[1] ?? UNKNOWN_UNIT;
 }

@@ -7,7 +7,7 @@ import { ErrorReply } from '../../reply.js';
 
 export interface FieldSyntax {
   readonly commandName: string;
-  /** The option that takes the place of a time. */
+  /** The option that is given instead of a time. */
   readonly untimedOption: 'PERSIST' | 'KEEPTTL';
   /** Each field is followed by its value, and FNX and FXX are allowed. */
   readonly hasValues: boolean;
@@ -30,7 +30,7 @@ function invalid(text: string): ErrorReply {
   return ErrorReply.of('WRONG_ARGUMENTS', text);
 }
 
-/** Without a clock, only what is wrong at any time is rejected. */
+/** Without a `clock`, only arguments that are invalid at any time are rejected. */
 export function parseFieldOptions(
   args: readonly Buffer[],
   { commandName, untimedOption, hasValues }: FieldSyntax,
@@ -66,7 +66,7 @@ export function parseFieldOptions(
   return options.fields.length === 0 ? invalid('missing FIELDS argument') : options;
 }
 
-/** Returns the arguments for a clock that is `aheadMs` ahead, or undefined when they have no time of day. */
+/** Returns the arguments for a clock that is `aheadMs` ahead, or undefined when they have no absolute time. */
 export function shiftFieldOptions(
   args: readonly Buffer[],
   syntax: FieldSyntax,

@@ -4,7 +4,7 @@ import type { CommandDefinition } from '../../command.js';
 import { isArrayReply, type Reply } from '../../reply.js';
 import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
 
-/** The times in an answer, on a clock that is behind. */
+/** Converts the expiry times in a reply back from a clock that is `aheadMs` ahead. */
 export function timesOnOtherClock(reply: Reply, aheadMs: number): Reply {
   if (!isArrayReply(reply)) return reply;
   return reply.map((at) => (typeof at === 'number' && at >= 0 ? at - aheadMs : at));

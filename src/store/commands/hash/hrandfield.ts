@@ -34,7 +34,7 @@ export const hrandfield: CommandDefinition = {
     if (hash === undefined) return count === undefined ? null : [];
     const pairs: [Buffer, Buffer][] = [];
     for (const field of pickMembers(hash.fields, hash.size, count ?? 1, new Dice(seed))) {
-      // It may have expired.
+      // The field may have expired.
       const record = hash.get(field);
       if (record !== undefined) pairs.push([field, record.value]);
     }

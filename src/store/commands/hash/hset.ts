@@ -6,12 +6,12 @@ import type { CommandDefinition, KeySpace } from '../../command.js';
 import type { ErrorReply } from '../../reply.js';
 import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
 
-/** Refuses a field without a value. */
+/** Rejects a field without a value. */
 export function checkPairs(args: readonly Buffer[], commandName: string): ErrorReply | undefined {
   return args.length % 2 === 0 ? wrongArgumentCount(commandName) : undefined;
 }
 
-/** Refuses also a field that is too long. */
+/** Like `checkPairs`, and also rejects a field that is too long. */
 export function checkFields(args: readonly Buffer[], commandName: string): ErrorReply | undefined {
   const fields = args.filter((_, position) => position % 2 === 1);
   return checkPairs(args, commandName) ?? refusalOfNames(fields);

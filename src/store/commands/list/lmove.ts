@@ -8,13 +8,13 @@ import { noteEvents } from '../../noted-events.js';
 import type { ErrorReply } from '../../reply.js';
 import { TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
 
-/** Undefined: the word names no end. */
+/** Parses LEFT or RIGHT. Returns undefined for any other argument. */
 export function endOf(word: Buffer): ListEnd | undefined {
   if (isWord(word, 'LEFT')) return 'left';
   return isWord(word, 'RIGHT') ? 'right' : undefined;
 }
 
-/** Returns the moved element; `null`: the source has none. */
+/** Returns the moved element, or null if the source has none. */
 function moveElement(
   context: ExecutionContext,
   args: readonly Buffer[],
@@ -25,10 +25,10 @@ function moveElement(
   const [key, newKey] = args as readonly [Buffer, Buffer];
   const source = List.find(keyspace, key);
   if (source === undefined) return null;
-  // It must be a list, or nothing happens.
+  // Throws before anything is changed if the destination is not a list.
   List.find(keyspace, newKey);
   const [popped] = source.pop(from);
-  // The list has lost its elements. Replicas of level 1 move an empty string then.
+  // The list has lost its elements. At level 1, replicas move an empty string in that case.
   if (popped === undefined && levelOf(context) >= 2) return null;
   const element = popped ?? Buffer.alloc(0);
   const [pop, push] = [from === 'left' ? 'lpop' : 'rpop', to === 'left' ? 'lpush' : 'rpush'] as const;

@@ -19,16 +19,16 @@ const NO_RANK = ErrorReply.of(
   'WRONG_ARGUMENTS',
   "RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
 );
-/** The smallest number has no counterpart from the other end. */
+/** The lowest 64-bit integer is rejected as a rank, because it cannot be negated. */
 const OUT_OF_RANGE = ErrorReply.of(
   'WRONG_ARGUMENTS',
   `value is out of range, value must between ${-INT64_MAX} and ${INT64_MAX}`,
 );
 
 interface Search {
-  /** The first match that counts; negative: from the end of the list. */
+  /** The first match to return, counted from 1. A negative rank searches from the end of the list. */
   rank: number;
-  /** Undefined: the first match alone is the answer. */
+  /** The maximum number of matches. If it is undefined, the reply is the first match alone, not an array. */
   count: number | undefined;
   maxCompared: number;
 }

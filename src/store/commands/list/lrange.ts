@@ -10,7 +10,7 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   return args.slice(1).some((index) => parseInteger(index) === undefined) ? NOT_AN_INTEGER : undefined;
 }
 
-/** The ranks from the first element to behind the last one; equal ones: there are none. */
+/** Returns the ranks of the range, with `end` exclusive. They are equal if the range is empty. */
 function ranksIn(list: List, args: readonly Buffer[]): { readonly first: number; readonly end: number } {
   const [start, stop] = args.slice(1).map((index) => list.rankOf(clampToSafe(parseInteger(index)!)));
   const first = Math.max(0, start!);

@@ -36,7 +36,7 @@ function popping(end: ListEnd, details: Details): CommandDefinition {
       if (list === undefined) return count === undefined ? null : NULL_ARRAY;
       const popped = list.pop(end, count, level);
       if (popped.length > 0) list.save();
-      // A list that has lost its elements gives none.
+      // Nothing is popped from a list that has lost its elements.
       return count === undefined ? (popped[0] ?? null) : popped;
     },
   };

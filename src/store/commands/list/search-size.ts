@@ -2,7 +2,10 @@
 import type { CollectionSizes } from '../../collections/collection-sizes.js';
 import { List } from '../../collections/list.js';
 
-/** A longer list is searched this far. If the matches are not there, the command is assumed to read the whole list. */
+/**
+ * The number of elements that are probed in a long list. If the matches are not among them, the command is assumed to read the
+ * whole list.
+ */
 const PROBED_ELEMENTS = 1000;
 
 interface Search {
@@ -15,7 +18,7 @@ interface Search {
 export function estimateSearch(sizes: CollectionSizes, key: Buffer, search: Search): number {
   const { value, matchCount, isReverse, maxCompared = Number.POSITIVE_INFINITY } = search;
   const bound = sizes.count(key, maxCompared);
-  // Probing repeats work, which pays only where it can spare an announcement.
+  // Probing repeats work, so it only pays off where it can avoid announcing the command as long-running.
   if (bound < 10 * PROBED_ELEMENTS || matchCount > PROBED_ELEMENTS) return bound;
   return sizes.countPart(key, bound, () => {
     let [compared, missing] = [0, matchCount];

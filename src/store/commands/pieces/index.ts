@@ -1,4 +1,7 @@
-/** The commands by which a large write comes into the log (`server/large-requests/pieced-write.ts`), in this order. */
+/**
+ * The commands that carry a large write into the log in chunks (`server/large-requests/pieced-write.ts`), in the order of their
+ * use.
+ */
 import { DecodeError } from '../../../base/bytes.js';
 import { NOT_AN_INTEGER, parseCount } from '../../arguments.js';
 import type { CommandDefinition, KeySpace } from '../../command.js';
@@ -20,7 +23,7 @@ const OF_PIECES = {
   peeks: true,
 } as const;
 
-/** Undefined: the argument is not a head. */
+/** Returns undefined if `head` is not valid metadata of a chunked string. */
 function stringOf(keyspace: KeySpace, key: Buffer, head: Buffer): PiecedString | undefined {
   try {
     return PiecedString.of(keyspace, key, headInArgument(head));
@@ -30,7 +33,10 @@ function stringOf(keyspace: KeySpace, key: Buffer, head: Buffer): PiecedString |
   }
 }
 
-/** quoin.reserve key bytes -> OK. It changes nothing: the leader makes room for all pieces before the first one, or refuses. */
+/**
+ * quoin.reserve key bytes -> OK. It changes nothing: before the first chunk, the leader frees memory for all of them, or rejects
+ * the write.
+ */
 export const quoinReserve: CommandDefinition = {
   ...OF_PIECES,
   name: 'quoin.reserve',
@@ -74,7 +80,7 @@ export const quoinWithPieces: CommandDefinition = {
     control === undefined ? NO_GROUP : control.executeWithPieces(bucketId, args),
 };
 
-/** quoin.drop-pieces key head... -> OK. Pieces that a key has got stay. */
+/** quoin.drop-pieces key head... -> OK. Chunks that already belong to a key are kept. */
 export const quoinDropPieces: CommandDefinition = {
   ...OF_PIECES,
   name: 'quoin.drop-pieces',

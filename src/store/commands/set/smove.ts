@@ -23,7 +23,7 @@ export const smove: CommandDefinition = {
     const [key, newKey, member] = args as readonly [Buffer, Buffer, Buffer];
     const source = MemberSet.find(keyspace, key);
     if (source === undefined) return 0;
-    // It must be a set, even if nothing is moved.
+    // Throws if the destination is not a set, even if nothing would be moved.
     MemberSet.find(keyspace, newKey);
     if (key.equals(newKey)) return source.has(member) ? 1 : 0;
     if (!source.remove(member)) return 0;

@@ -15,7 +15,7 @@ const NEGATIVE_LIMIT = ErrorReply.of('WRONG_ARGUMENTS', "LIMIT can't be negative
 
 type Operation = 'union' | 'intersection' | 'difference';
 
-/** What a command wants: the members, their number, or to store them. */
+/** What a command does with the result: returns the members, counts them, or stores them. */
 type Purpose = 'members' | 'count' | 'store';
 
 const AGGREGATES = {
@@ -36,11 +36,11 @@ interface Question {
   readonly weights: readonly number[];
   readonly aggregate: keyof typeof AGGREGATES;
   readonly withScores: boolean;
-  /** 0: none. */
+  /** The LIMIT of ZINTERCARD. 0 means no limit. */
   readonly limit: number;
 }
 
-/** `args`: the number of keys, and all that follows. */
+/** `args` begins with the number of keys. */
 function parse(
   args: readonly Buffer[],
   operation: Operation,
@@ -82,7 +82,7 @@ function parse(
   return { keys, weights, aggregate, withScores, limit };
 }
 
-/** Undefined: there is no such key. */
+/** Returns undefined if the key does not exist. */
 function sourceUnder(keyspace: KeySpace, key: Buffer): Source | undefined {
   const record = keyspace.find(key);
   if (record === undefined) return undefined;
@@ -98,7 +98,7 @@ function sourceUnder(keyspace: KeySpace, key: Buffer): Source | undefined {
   return set && { size: set.size, members: () => set.all(), scoreOf: (member) => set.scoreOf(member) };
 }
 
-/** In the order of score and member. */
+/** Sorts by score, then by member. */
 function inOrder(members: ScoredMember[]): ScoredMember[] {
   return members.sort((left, right) =>
     left.score === right.score ? left.member.compare(right.member) : left.score - right.score,
@@ -182,7 +182,7 @@ function returning(operation: Operation, purpose: 'members' | 'count', details: 
   };
 }
 
-/** The key to store at comes before the number of the others. */
+/** The destination key comes before the number of source keys. */
 function storingKeys(args: readonly Buffer[]): KeyShape {
   const shape = countedKeys(2)(args);
   return shape.firstKey === 0 ? ONE_KEY : { ...shape, ownKey: 1 };

@@ -1,4 +1,4 @@
-/** Commands that ask for single members of a sorted set, or remove them. */
+/** Commands that look up single members of a sorted set, or remove them. */
 
 import { levelOf } from '../../../base/levels.js';
 import { isWord, SYNTAX_ERROR, wrongArgumentCount } from '../../arguments.js';

@@ -51,7 +51,10 @@ function parse(args: readonly Buffer[]): Addition | ErrorReply {
   return { options, members };
 }
 
-/** The score that a member gets; undefined: the options leave it as it is. Not a number: an infinite score and its opposite were added. */
+/**
+ * Returns the member's new score, or undefined if the options leave it unchanged. The result is NaN if opposite infinities were
+ * added.
+ */
 function scoreFor(
   options: ReadonlySet<Option>,
   present: number | undefined,

@@ -17,7 +17,7 @@ const SCORES_BY_LEX = ErrorReply.of(
   'syntax error, WITHSCORES not supported in combination with BYLEX',
 );
 
-/** What the name of a command fixes. ZRANGE itself leaves it to its options. */
+/** The options that a command's name implies. ZRANGE itself takes them from its arguments. */
 interface Form {
   readonly kind?: RangeKind;
   readonly isReverse?: boolean;
@@ -29,7 +29,7 @@ interface Question {
   readonly spanIn: SpanFinder;
   readonly isReverse: boolean;
   readonly offset: number;
-  /** Negative: all. */
+  /** The count of LIMIT. A negative count means all. */
   readonly limit: number;
   readonly withScores: boolean;
 }

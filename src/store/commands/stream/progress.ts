@@ -9,7 +9,7 @@ import type { StreamId } from '../../collections/stream-id.js';
 export class Progress {
   readonly #stream: Stream;
   readonly #firstId: StreamId;
-  /** True: XDEL has removed an entry behind the first one. */
+  /** Whether XDEL has removed an entry that came after the first one. */
   readonly #hasGaps: boolean;
   readonly #seesTrims: boolean;
 
@@ -34,7 +34,7 @@ export class Progress {
     return entriesAdded - BigInt(length) + (id === this.#firstId ? 1n : 0n);
   }
 
-  /** The group has delivered its next entry. */
+  /** Updates the group's counters after it has delivered its next entry. */
   advance(group: StreamGroup, id: StreamId): void {
     const isNext = this.#seesTrims
       ? group.lastId >= this.#firstId && !this.#hasGapsFrom(group.lastId)
@@ -44,7 +44,7 @@ export class Progress {
     group.lastId = id;
   }
 
-  /** Entries that the group has not delivered yet; undefined: their number is unknown. */
+  /** Returns the number of entries that the group has not delivered yet, or undefined if it is unknown. */
   lagOf({ entriesRead, lastId }: StreamGroup): bigint | undefined {
     const { entriesAdded, length } = this.#stream;
     if (entriesAdded === 0n) return 0n;

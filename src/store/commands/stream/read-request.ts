@@ -25,13 +25,16 @@ const NEW_WITHOUT_GROUP = invalid(
   'The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
 );
 
-/** Entries behind this id are wanted. `$`: behind the last id of the stream; `>`: behind the last one that the group has delivered. */
+/**
+ * The read returns entries after this id. `$` stands for the last id of the stream, and `>` for the last one that the group has
+ * delivered.
+ */
 export type ReadId = StreamId | '$' | '>';
 
 interface ReadOptions {
-  /** Undefined: the command does not wait; 0: it waits without a limit. */
+  /** The BLOCK timeout. If it is undefined the command does not block, and if it is 0 it blocks forever. */
   blockMs: number | undefined;
-  /** The most entries of each stream; infinite without COUNT. */
+  /** The maximum number of entries from each stream; infinite without COUNT. */
   count: number;
   group: { readonly name: Buffer; readonly consumer: Buffer } | undefined;
   /** NOACK: delivered entries do not become pending. */
@@ -46,7 +49,7 @@ export interface ReadRequest extends Readonly<ReadOptions> {
   readonly idsAt: number;
 }
 
-/** Notes the option at this index. Returns the number of its words. */
+/** Parses the option at index `at` into `options`. Returns the number of arguments consumed. */
 function readOption(
   options: ReadOptions,
   args: readonly Buffer[],
@@ -110,7 +113,10 @@ export function parseReadRequest(args: readonly Buffer[], isOfGroup: boolean): R
   return { ...options, keys: args.slice(at + 1, idsAt), ids, idsAt };
 }
 
-/** Where the keys are. It skips the options without reading their values, because it is called several times for a request. */
+/**
+ * Returns the positions of the keys. It skips the options without parsing their values, because it is called several times for a
+ * request.
+ */
 export function keysOfRead(args: readonly Buffer[]): KeyShape {
   let at = 0;
   while (at < args.length && !isWord(args[at]!, 'STREAMS')) {

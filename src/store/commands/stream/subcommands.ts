@@ -1,4 +1,4 @@
-/** What XGROUP and XINFO share: a table of subcommands, each of which has a key behind its name, and HELP. */
+/** What XGROUP and XINFO share: a table of subcommands, each of which takes a key after its name, and HELP. */
 import { quotedWord, wrongArgumentCount } from '../../arguments.js';
 import type { CommandDefinition, ExecutionContext } from '../../command.js';
 import { ErrorReply, type Reply, SimpleString } from '../../reply.js';
@@ -8,9 +8,9 @@ import { errorIn, invalid } from './replies.js';
 export interface StreamSubcommand {
   /** Lower case. */
   readonly name: string;
-  /** Number of words including both names; negative: at least this many. */
+  /** The number of arguments, including the names of the command and the subcommand. A negative arity means at least that many. */
   readonly arity: number;
-  /** The words behind its name, for HELP. */
+  /** The arguments after its name, for HELP. */
   readonly usage: string;
   readonly summary: string;
   /** `args` begins with the name of the subcommand. */
@@ -31,7 +31,7 @@ type Container = Pick<
   | 'execute'
 > & { readonly validate: (args: readonly Buffer[]) => ErrorReply | undefined };
 
-/** For options that a subcommand does not know. */
+/** Returns the error for options that a subcommand does not know. */
 export function wrongOptions(command: string, args: readonly Buffer[]): ErrorReply {
   return invalid(
     `unknown subcommand or wrong number of arguments for '${quotedWord(args[0]!)}'. Try ${command} HELP.`,

@@ -1,7 +1,7 @@
 /**
  * The options of XADD and XTRIM: [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]]
  *
- * In the log, `BLOCKS entries` comes first where `stream-node-max-entries` was changed. Clients cannot send that option.
+ * In the log, `BLOCKS entries` comes first if `stream-node-max-entries` was changed. Clients cannot send that option.
  */
 import {
   clampToSafe,
@@ -24,7 +24,7 @@ const LIMIT_ALONE = invalid('syntax error, LIMIT cannot be used without specifyi
 const NO_THRESHOLD = invalid('syntax error, XTRIM must be called with a trimming strategy');
 const EXACT_LIMIT = invalid('syntax error, LIMIT cannot be used without the special ~ option');
 
-/** Blocks that an approximate trim removes at most when it has no LIMIT. */
+/** The maximum number of blocks that an approximate trim without LIMIT removes. */
 const DEFAULT_BLOCKS = 100;
 const BLOCKS = Buffer.from('BLOCKS');
 
@@ -33,11 +33,11 @@ type Threshold = { readonly maxLength: number } | { readonly minId: StreamId };
 export interface TrimOptions {
   threshold: Threshold | undefined;
   isApproximate: boolean;
-  /** 0: any number of entries. */
+  /** The maximum number of entries to remove. 0 means no limit. */
   limit: number | undefined;
   createsStream: boolean;
   blockEntries: number;
-  /** Index of the first word behind the options. */
+  /** The index of the first argument after the options. */
   end: number;
 }
 
@@ -64,7 +64,7 @@ export function withLimits(
   return [args[0]!, BLOCKS, integerText(streamBlockEntries), ...args.slice(1)];
 }
 
-/** Reads the options behind the key, up to the first word that is none. */
+/** Parses the options after the key, up to the first argument that is not an option. */
 export function parseOptions(
   args: readonly Buffer[],
   isAdding: boolean,
@@ -101,7 +101,7 @@ export function parseOptions(
   return options;
 }
 
-/** Refuses options that do not go together. */
+/** Rejects invalid combinations of options. */
 export function checkOptions(
   { threshold, limit, isApproximate }: TrimOptions,
   isAdding: boolean,

@@ -36,7 +36,7 @@ export const quoinStreamEnds: CommandDefinition = {
   },
 };
 
-/** The same command for the nth stream alone. */
+/** Returns the arguments of the same command for only the nth stream. */
 function argumentsFor({ keys, idsAt }: ReadRequest, args: readonly Buffer[], n: number): Buffer[] {
   return [...args.slice(0, idsAt - keys.length), keys[n]!, args[idsAt + n]!];
 }
@@ -67,7 +67,10 @@ export function waitingOfRead(args: readonly Buffer[]): Waiting | undefined {
   return { timeoutMs: request.blockMs, demands, preparation };
 }
 
-/** Number of entries that a group has not delivered, or the error for a consumer that has waited for them. */
+/**
+ * Returns the number of entries that a group has not delivered, or the error for a blocked consumer if the stream or the group is
+ * gone.
+ */
 export function undelivered(keyspace: KeySpace, key: Buffer, name: Buffer): number | ErrorReply {
   const record = keyspace.find(key);
   const isStream = record !== undefined && typeOfStored(record.value) === 'stream';

@@ -1,8 +1,8 @@
 /**
  * XADD and XTRIM.
  *
- * An id that XADD generates has the time of the log's entry, so it is the same on every replica. Where the log's clock is ahead of the client's,
- * the entry has `*@ms` in place of `*`, and the difference is subtracted. Clients cannot send that form.
+ * An id that XADD generates uses the time of the log entry, so it is the same on every replica. Where the log's clock is ahead of
+ * the client's, the entry has `*@ms` in place of `*`, and the difference is subtracted. Clients cannot send that form.
  */
 import { wrongArgumentCount } from '../../arguments.js';
 import { Stream } from '../../collections/stream.js';
@@ -31,7 +31,7 @@ const ON_OTHER_CLOCK = /^\*@(-?\d{1,15})$/;
 /** No valid id is longer. */
 const MAX_ID_BYTES = 128;
 
-/** `*`, `ms-*` or a whole id. */
+/** The id argument: `*`, `ms-*` or a complete id. */
 type WantedId = { readonly aheadMs: number } | { readonly ms: bigint } | { readonly id: StreamId };
 
 interface Addition {

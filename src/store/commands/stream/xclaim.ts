@@ -1,4 +1,4 @@
-/** XCLAIM and XAUTOCLAIM: a consumer takes over pending entries. Both drop pending entries that the stream has lost. */
+/** XCLAIM and XAUTOCLAIM: a consumer takes over pending entries. Both drop pending entries that are no longer in the stream. */
 
 import {
   clampToSafe,
@@ -38,9 +38,9 @@ interface Terms {
   readonly minIdleMs: number;
   /** JUSTID: the reply has no fields, and the claim is not counted as a delivery. */
   isIdAlone: boolean;
-  /** The time of delivery that claimed entries get; undefined: now. */
+  /** The delivery time that claimed entries get. It defaults to now. */
   delivered?: { readonly idleMs: number } | { readonly atMs: number; readonly index: number };
-  /** The number of deliveries that they get; negative: they are counted. */
+  /** The delivery count that claimed entries get (RETRYCOUNT). If it is negative, they keep counting as usual. */
   deliveries: bigint;
 }
 
@@ -100,7 +100,7 @@ interface Claim extends Terms {
   lastId: StreamId;
 }
 
-/** Notes an option whose value is at this index. */
+/** Parses the option whose value is at `index` into `claim`. */
 function readOption(claim: Claim, args: readonly Buffer[], index: number): ErrorReply | undefined {
   const [option, word] = [args[index - 1]!, args[index]];
   const name = ['IDLE', 'TIME', 'RETRYCOUNT', 'LASTID'].find((each) => isWord(option, each));

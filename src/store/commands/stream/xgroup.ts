@@ -19,7 +19,7 @@ const NO_KEY = invalid(
 const BUSY_GROUP = new ErrorReply('WRONG_ARGUMENTS', 'BUSYGROUP Consumer Group name already exists');
 const NEGATIVE_READ = invalid('value for ENTRIESREAD must be positive or -1');
 
-/** Index of the first option, behind the subcommand, key, group and id. */
+/** Index of the first option, after the subcommand, key, group and id. */
 const OPTIONS_AT = 4;
 
 interface Options {

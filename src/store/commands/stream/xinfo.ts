@@ -1,7 +1,8 @@
 /**
  * XINFO STREAM key [FULL [COUNT count]], XINFO GROUPS key, XINFO CONSUMERS key group
  *
- * Departure: there is no radix tree. `radix-tree-keys` is the number of blocks (`collections/stream.ts`), and `radix-tree-nodes` one more.
+ * Unlike in Redis, there is no radix tree. `radix-tree-keys` is the number of blocks (`collections/stream.ts`), and
+ * `radix-tree-nodes` one more.
  */
 import { FIRST_LEVEL } from '../../../base/levels.js';
 import {
@@ -132,7 +133,7 @@ function describeConsumers({ keyspace, nowMs }: ExecutionContext, args: readonly
   );
 }
 
-/** The reply to FULL, with its times of day on the client's clock. In a pending entry the time is the last item but one. */
+/** Converts the timestamps in the reply to FULL to the client's clock. In a pending entry the time is the second-to-last item. */
 function withTimesBehind(reply: Reply, aheadMs: number, name = ''): Reply {
   const shifted = (atMs: Reply): Reply => (typeof atMs === 'number' ? atMs - aheadMs : atMs);
   if (reply instanceof MapReply)

@@ -53,7 +53,7 @@ interface Query {
   readonly consumerName: Buffer | undefined;
 }
 
-/** Undefined: the summary is wanted. */
+/** Returns undefined for the summary form of the command. */
 function parse(args: readonly Buffer[]): Query | undefined | ErrorReply {
   if (args.length === 2) return undefined;
   if (args.length < 5 || args.length > 8) return SYNTAX_ERROR;

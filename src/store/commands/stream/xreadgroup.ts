@@ -1,7 +1,8 @@
 /**
  * XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]
  *
- * `execute` never waits. When it answers a null array it has changed nothing: as in Redis 7.0, a consumer is created when it is first served.
+ * `execute` never waits. When it replies with a null array it has changed nothing: as in Redis 7.0, a consumer is created when it
+ * is first served.
  */
 
 import { levelOf } from '../../../base/levels.js';
@@ -19,7 +20,7 @@ import { keysOfRead, parseReadRequest, type ReadRequest } from './read-request.j
 import { entryReply, noKeyOrGroup } from './replies.js';
 import { undelivered, waitingOfGroupRead } from './waiting.js';
 
-/** Delivers entries that no consumer of the group has got yet. Undefined: there are none. */
+/** Delivers entries that no consumer of the group has received yet. Returns undefined if there are none. */
 function deliverNew(
   stream: Stream,
   group: StreamGroup,
@@ -39,7 +40,7 @@ function deliverNew(
   return entries.map(entryReply);
 }
 
-/** Delivers the consumer's pending entries behind an id again. One that the stream has lost comes without fields. */
+/** Redelivers the consumer's pending entries after an id. An entry that is no longer in the stream comes without fields. */
 function deliverAgain(
   stream: Stream,
   group: StreamGroup,
@@ -104,7 +105,10 @@ export const xreadgroup: CommandDefinition = {
   },
 };
 
-/** XREADGROUP of one stream for a consumer that has waited: Redis has other errors for it when the stream or the group is gone. */
+/**
+ * XREADGROUP of one stream for a consumer that was blocked. Redis gives such a consumer different errors if the stream or the
+ * group is gone.
+ */
 export const quoinWokenRead: CommandDefinition = {
   ...MOVING_KEYS,
   ...WRITES_COLLECTION,
@@ -122,7 +126,7 @@ export const quoinWokenRead: CommandDefinition = {
     if (request instanceof ErrorReply) return request;
     const count = undelivered(context.keyspace, request.keys[0]!, request.group!.name);
     if (count instanceof ErrorReply) return count;
-    // The group runs it as a client's command, whose changes are undone when it meets a damaged record.
+    // The state machine runs it as a client command, so that its changes are undone if it hits a damaged record.
     const { control, bucketId = 0 } = context;
     return control?.execute(bucketId, xreadgroup.id, args) ?? xreadgroup.execute(context, args);
   },

@@ -17,7 +17,7 @@ const TOO_FEW_ADDED = invalid(
 interface Wanted {
   readonly lastId: StreamId;
   entriesAdded?: bigint;
-  /** 0: it stays as it is. */
+  /** 0 leaves it unchanged. */
   maxDeletedId: StreamId;
 }
 
