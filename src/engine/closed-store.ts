@@ -60,7 +60,7 @@ export class ClosedStore {
     this.notes = this.#home.notes(NOTES).found;
   }
 
-  /** False if the node stopped while it applied a checkpoint, so that tables are of different moments until it starts again. */
+  /** False if the node stopped while applying a checkpoint. Its tables then reflect different checkpoints until it restarts. */
   get isConsistent(): boolean {
     const redo = this.notes.get(REDO);
     return !this.notes.has(REDO_FILES_NOTE) && (redo === undefined || decodeRedoNote(redo).isApplied);

@@ -1,4 +1,4 @@
-/** Copies files of a store while the store is in use, in turns with other work. */
+/** Copies files of a store while the store is in use, yielding to the event loop between steps. */
 import type { Disk } from '../env/env.js';
 import type { WriteSlices } from './write-slices.js';
 

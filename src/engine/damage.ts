@@ -5,8 +5,8 @@
  * has been fetched from another replica, written again, or removed.
  *
  * Invariants:
- * - a damaged key is never answered as absent;
- * - the known damage is durable (`encode`) from the same checkpoint on that removes the damaged data from the disk.
+ * - a damaged key is never reported as absent;
+ * - the known damage becomes durable (`encode`) with the same checkpoint that removes the damaged data from the disk.
  */
 import { ByteReader, ByteWriter } from '../base/bytes.js';
 import { QuoinError } from '../base/errors.js';
@@ -21,7 +21,7 @@ export interface DamagedPart extends TokenRange {
   isLost: boolean;
 }
 
-/** Bytes of a key that messages show. */
+/** Maximum number of key bytes shown in messages. */
 const SHOWN_BYTES = 64;
 const FORMAT = 1;
 const NO_KEY = Buffer.alloc(0);
@@ -32,12 +32,15 @@ export function shownKey(key: Uint8Array): string {
   return JSON.stringify(Buffer.from(key.subarray(0, SHOWN_BYTES)).toString('latin1'));
 }
 
-/** Describes the damaged part for people. */
+/** Returns a human-readable description of the damaged part. */
 export function describePart({ key, fromToken, toToken }: DamagedPart): string {
   return key === undefined ? `from token ${fromToken} to ${toToken}` : shownKey(key);
 }
 
-/** The first token of the lost range that this record stands for (`Damage.describe`); undefined: it is an ordinary record. */
+/**
+ * If the record is a placeholder for a lost range (`Damage.describe`), returns the range's first token. Returns undefined for an
+ * ordinary record.
+ */
 export function startOfLostRange({
   value,
   version,
@@ -80,7 +83,7 @@ function unreadable({ fromToken, key, version, isLost }: DamagedPart): RecordDam
   });
 }
 
-/** The result of `read`; undefined when it meets damage. */
+/** Returns the result of `read`, or undefined if it throws `RecordDamaged`. */
 export function unlessDamaged<Result>(read: () => Result): Result | undefined {
   try {
     return read();
@@ -90,7 +93,7 @@ export function unlessDamaged<Result>(read: () => Result): Result | undefined {
   }
 }
 
-/** The record of a key, when it can be read. */
+/** Returns the key's record, or undefined if it is absent or damaged. */
 export function wholeRecord(engine: Engine, token: number, key: Buffer): EngineRecord | undefined {
   return unlessDamaged(() => engine.get(token, key));
 }
@@ -100,10 +103,10 @@ export class Damage {
   readonly #records = new Map<number, DamagedPart>();
   #ranges: DamagedPart[] = [];
   #isChanged = false;
-  /** Number of damaged records and ranges: while it is 0, all checks end at once. */
+  /** Number of damaged records and ranges. While it is 0, checks return immediately. */
   size = 0;
 
-  /** Adds a damaged record. False: it was known already. */
+  /** Adds a damaged record. Returns false if it was already known. */
   add(token: number, key: Buffer, version: number): boolean {
     const present = this.#records.get(token);
     if (present?.key?.equals(key) === true) return false;
@@ -130,7 +133,10 @@ export class Damage {
     if (part !== undefined) this.lose(part);
   }
 
-  /** The lost parts in these tokens as records for other replicas: a record with its key, or a range with its bounds in the value. */
+  /**
+   * Encodes the lost parts in this token range as placeholder records for other replicas: a lost record as its key, and a lost
+   * range with its bounds in the value.
+   */
   *describe(from: number, to: number): Generator<{ readonly key: Buffer; readonly value: Buffer }> {
     for (const { key, fromToken, toToken } of this.partsIn(from, to)) {
       if (key !== undefined) yield { key, value: NO_KEY };
@@ -143,7 +149,7 @@ export class Damage {
     }
   }
 
-  /** Takes over what `describe` returned on another node: no replica has it. */
+  /** Imports a placeholder that `describe` produced on another node, and marks that record or range as lost on all replicas. */
   addDescribed(token: number, key: Buffer, value: Buffer): void {
     if (value.length === 0) {
       this.addLost(token, key);
@@ -169,8 +175,8 @@ export class Damage {
   }
 
   /**
-   * Adds a range with unknown content. `isLost`: no replica knows its content. Adjacent ranges are merged: there may be thousands
-   * of slots.
+   * Adds a range with unknown content. `isLost` means that no replica knows its content. Adjacent ranges are merged, because
+   * there may be thousands of slots.
    */
   addRange(fromToken: number, toToken: number, isLost = false): void {
     this.clearRange(fromToken, toToken);
@@ -193,7 +199,7 @@ export class Damage {
     this.size = this.#records.size + this.#ranges.length;
   }
 
-  /** The damaged part that may have held the key's record; undefined: the key can be read, or is certainly absent. */
+  /** Returns the damaged part that may have held the key's record, or undefined if the key is readable or certainly absent. */
   find(token: number, key: Buffer): DamagedPart | undefined {
     const record = this.#records.get(token);
     if (record?.key?.equals(key) === true) return record;
@@ -269,7 +275,10 @@ export class Damage {
     this.#changed();
   }
 
-  /** The damage for a checkpoint's note: undefined when nothing has changed since the last call, empty when nothing is damaged. */
+  /**
+   * Returns the encoded damage to store with a checkpoint: undefined if nothing has changed since the last call, and empty if
+   * nothing is damaged.
+   */
   takeChanged(): Buffer | undefined {
     if (!this.#isChanged) return undefined;
     this.#isChanged = false;

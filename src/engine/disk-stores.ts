@@ -2,14 +2,15 @@
  * Combines all disk stores of a node, so that a checkpoint shows one instant of all of them (reasons:
  * docs/decisions/redo-in-files.md).
  *
- * The home store has the notes, the tables of the node itself, and the buckets that ask for it. The stores of other engines are
- * the side stores. A small checkpoint that concerns only the home store is one transaction there. Any other checkpoint is first
- * written to files, as redo (`redo-files.ts`). Then a transaction of the home store, with the notes, decides it, and the stores
- * apply their parts in steps: large transactions in a B+tree cost more for each write, and leave as much unused space as they
- * have changed. The commit is reported when everything is durable; after a crash it is repeated from the files.
+ * The home store has the notes (checkpoint metadata), the tables of the node itself, and the buckets that ask for it. The stores
+ * of other engines are the side stores. A small checkpoint that concerns only the home store is one transaction there. Any other
+ * checkpoint is first written to files, as redo (`redo-files.ts`). Then a transaction of the home store, with the notes, is the
+ * commit point, and the stores apply their parts in steps: large transactions in a B+tree cost more for each write, and leave as
+ * much unused space as they have changed. The commit is reported when everything is durable; after a crash it is repeated from
+ * the files.
  *
  * Invariants:
- * - no store has any part of a checkpoint that is not decided;
+ * - no store has any part of a checkpoint that has not reached its commit point;
  * - before the first read each store has the whole last checkpoint.
  *
  * While a commit is in flight, reads may show a part of it.
@@ -114,7 +115,7 @@ export class DiskStores implements DiskStore {
       for (const table of side.tables()) this.#sideOfTable.set(table, side);
   }
 
-  /** Refuses side stores that the home store does not know: they were written beside another home store. */
+  /** Rejects side stores that the home store does not know: they were written together with a different home store. */
   async #requireKnown(): Promise<void> {
     for (const kind of this.#present) {
       if (this.#redo?.stores.some((one) => one.kind === kind) === true) continue;
@@ -132,8 +133,8 @@ export class DiskStores implements DiskStore {
   }
 
   /**
-   * Where the redo cannot be read it is unknown what was written: these ranges are emptied and noted as damaged, so that other
-   * replicas restore them. Returns the notes.
+   * Empties the ranges whose redo cannot be read, since it is unknown what was written there, and marks them as damaged so that
+   * other replicas restore them. Returns the notes that record this.
    */
   async #clearDamaged(redone: ReadonlyMap<string, TableRedo>): Promise<Map<string, Buffer | undefined>> {
     const notes = new Map<string, Buffer | undefined>();
@@ -230,14 +231,14 @@ export class DiskStores implements DiskStore {
       await this.#noteApplied();
       files.remove();
     } catch (error) {
-      // A commit refused for lack of space has changed nothing, and can be repeated.
+      // A commit rejected for lack of space has changed nothing, and can be retried.
       if (!isDecided && mayPass(error)) for (const name of dropped) this.#doomed.add(name);
       else this.#failure = asError(error);
       throw error;
     }
   }
 
-  /** Commits the notes to the home store: from then on the checkpoint counts, whatever happens. */
+  /** Commits the notes to the home store. This is the commit point: from here on the checkpoint survives a crash. */
   async #decide(batch: DiskBatch, dropped: ReadonlySet<string>, filesNote: Buffer): Promise<void> {
     const redo = { isApplied: false, stores: this.#redoOf(batch, dropped) };
     const notes = new Map(batch.notes).set(REDO_FILES_NOTE, filesNote);
@@ -261,7 +262,7 @@ export class DiskStores implements DiskStore {
     });
   }
 
-  /** Applies the decided checkpoint to every store. */
+  /** Applies the committed checkpoint to every store. */
   async #apply(tables: DiskBatch['tables'], pace?: BatchPace): Promise<void> {
     const { isApplied, stores } = this.#redo ?? NO_REDO;
     const ofSides = new Set(stores.flatMap((store) => store.tables ?? []));
@@ -320,7 +321,10 @@ export class DiskStores implements DiskStore {
     }
   }
 
-  /** The pace for the work between these shares of a commit's time. Closing the stores waits for all of it. */
+  /**
+   * Returns the rate limit for the phase between the fractions `from` and `to` of a commit's time. Closing the stores lifts the
+   * limit, because it waits for the whole commit.
+   */
   #partOf(pace: BatchPace | undefined, from: number, to: number): BatchPace | undefined {
     if (pace === undefined) return undefined;
     const dueShare = (doneShare = 0): number =>

@@ -39,31 +39,31 @@ export interface HostedBucket {
   readonly id: number;
   readonly name: string;
   readonly engine: EngineKind;
-  /** Of all keys, when they live together (`base/key-places.ts`). */
+  /** The slot of all keys, if the bucket keeps them together (`base/key-places.ts`). */
   readonly slot?: number;
   /** Records merge by version, and writes since the last checkpoint are merged again after a crash. */
   readonly mergesRecords?: boolean;
-  /** Tokens do not follow from the keys, so a damaged token goes unnoticed. */
+  /** Tokens are not derived from the keys, so a damaged token cannot be detected. */
   readonly hasFreeTokens?: boolean;
 }
 
 export interface CheckpointOptions {
   /**
-   * False leaves out the engines whose records are merged again from the journal; then the journal's note must not be among the
-   * notes. Default: true.
+   * If false, the checkpoint skips engines whose records are replayed from the journal; the journal's note must then not be among
+   * the notes. Default: true.
    */
   readonly includesMerged?: boolean;
   /** See `DiskBatch`. */
   readonly pace?: WritePace;
 }
 
-/** A table for reading from end to end. */
+/** A table that can be scanned in full. */
 export interface StoredTable {
   readonly engine: Engine;
-  /** The table on disk, when the engine answers from memory. */
+  /** The table on disk, if the engine serves reads from memory. */
   readonly disk: DiskTable | undefined;
 }
-/** This store was rebuilt from a damaged one, and other notes may have been lost. */
+/** Name of the note which says that this store was rebuilt from a damaged one, so other notes may have been lost. */
 export const LOST_NOTES_NOTE = 'stores/lost-notes';
 
 /** Prefix of the engines' own notes; the caller's notes must not begin with it. */
@@ -74,7 +74,7 @@ export class EngineHost {
   readonly #clock: Pick<Clock, 'defer'>;
   /** By table name. */
   readonly #engines = new Map<string, Engine & LedgeredEngine>();
-  /** Disk tables of the engines that answer from memory. */
+  /** Disk tables of the engines that serve reads from memory. */
   readonly #disksBelowMemory = new Map<string, DiskTable>();
   /** Memory engines that were loaded before they are opened. */
   readonly #loaded = new Map<string, PersistentMemoryEngine>();
@@ -96,12 +96,12 @@ export class EngineHost {
     this.#clock = options.clock;
   }
 
-  /** To be called before anything else. */
+  /** Completes a checkpoint that a crash interrupted. Must be called before anything else. */
   async recover(): Promise<void> {
     await this.#store().recover?.();
   }
 
-  /** Loads the records of a memory bucket before it is opened, in many turns of the event loop. */
+  /** Loads the records of a memory bucket before it is opened, over many event loop iterations. */
   async load(bucket: HostedBucket, pause: LoadingPause): Promise<void> {
     const { mergesRecords = false } = bucket;
     const name = tableOfBucket(bucket);
@@ -142,20 +142,20 @@ export class EngineHost {
     return engine;
   }
 
-  /** Has the bucket records here, or had it some that may still be there? */
+  /** Returns whether the bucket has a table on this node, and so may have records here. */
   has(bucket: HostedBucket): boolean {
     const name = tableOfBucket(bucket);
     if (this.#engines.has(name) || this.#loaded.has(name)) return true;
     return !this.#dropped.has(name) && !this.#dropping.has(name) && this.#store().tables().includes(name);
   }
 
-  /** Returns whether the table was dropped, and may still be on the disk. */
+  /** Cancels a pending drop of the table. Returns whether the table was dropped and may still be on disk. */
   #takeBack(name: string): boolean {
     return this.#dropped.delete(name) || this.#dropping.has(name);
   }
 
   #add(name: string, engine: Engine & LedgeredEngine, isDropped: boolean): void {
-    // The dropped table's remains on disk are hidden, and cleared by the next checkpoint.
+    // The dropped table's old records on disk are hidden now, and cleared by the next checkpoint.
     if (isDropped) {
       engine.clear();
       this.#openedAgain.add(name);
@@ -163,7 +163,7 @@ export class EngineHost {
     this.#engines.set(name, engine);
   }
 
-  /** The order of a bucket's keys is where its records are: on disk, or in memory alone. */
+  /** Opens the engine for a bucket's key order. The order is stored like the records: on disk, or only in memory. */
   #openOrder({ id, engine }: HostedBucket): Engine {
     return engine === 'memory' ? new MemoryEngine() : this.openInternal(orderTableOf(id));
   }
@@ -171,7 +171,7 @@ export class EngineHost {
   /**
    * Opens a table of the node itself (not of a bucket), which is checkpointed with the buckets; returns the same one when it is
    * already open. It is stored on disk, however large it grows. `name`: lower-case words, and perhaps a number. Unless `options`
-   * say otherwise a damaged record counts as absent: comparisons also bring back what a node has missed.
+   * say otherwise, a damaged record counts as absent, because anti-entropy also restores what a node has missed.
    */
   openInternal(name: string, options: LedgerEngineOptions = { isExpendable: true }): Engine {
     invariant(/^[a-z-]+(-\d+)?$/.test(name), 'a table of the node itself has an invalid name');
@@ -190,7 +190,7 @@ export class EngineHost {
     if (known !== undefined) damage.restore(known);
   }
 
-  /** The table in which a slot waits that arrives in parts through the log with this number. */
+  /** Opens the staging table for a slot that arrives in chunks through the log with this number. */
   openStage(logNumber: number): Engine {
     return this.openInternal(`arriving-${logNumber}`, { hasFreeTokens: true });
   }
@@ -268,7 +268,7 @@ export class EngineHost {
     return bytes;
   }
 
-  /** Corrects the statistics of slots with damage, some records at a time. To be called regularly. */
+  /** Advances the recount of the statistics of damaged slots by a few records. Must be called regularly. */
   countOn(): void {
     for (const engine of this.#engines.values()) engine.countOn?.();
   }
@@ -278,7 +278,7 @@ export class EngineHost {
     return this.#failure ?? this.#opened?.failure;
   }
 
-  /** Why the checkpoint in flight waits: the disk has no space for it. */
+  /** The out-of-space error that is blocking the checkpoint in flight, if any. */
   get refusal(): Error | undefined {
     return this.#opened?.refusal;
   }
@@ -289,7 +289,7 @@ export class EngineHost {
 
   /**
    * Freezes every ledger and writes it back with these notes (`undefined` removes one) as one transaction; `onDurable`
-   * is called once, never from within the call. One at a time. After an error the host stays failed.
+   * is called once, never from within the call. Only one checkpoint may be in flight. After an error the host stays failed.
    */
   checkpoint(
     notes: ReadonlyMap<string, Buffer | undefined>,
@@ -348,7 +348,7 @@ export class EngineHost {
     });
   }
 
-  /** Puts the changed pages of all key orders into their ledgers. That reads the disk, so it may meet damage. */
+  /** Writes the changed pages of all key orders to their ledgers. This reads the disk, so it may fail on damaged data. */
   #flushOrders(): void {
     try {
       this.#orderPages.flush();

@@ -15,11 +15,11 @@ export type EngineKind = (typeof STORED_ENGINES)[number];
 /** The engine of buckets that ask for none. Its store is the home store, with the notes of all others. */
 export const DEFAULT_ENGINE = 'lmdb' satisfies BucketEngine;
 
-/** Engines whose store is beside the home store (`side-store.ts`). */
+/** Engines that have a store of their own next to the home store (`side-store.ts`). */
 export type SideEngine = Exclude<BucketEngine, 'memory' | typeof DEFAULT_ENGINE>;
 export const SIDE_ENGINES = ENGINES.filter(isSideEngine);
 
-/** `memory, lmdb or rocksdb`. */
+/** The engine names for use in messages: `memory, lmdb or rocksdb`. */
 export const ENGINE_CHOICE = `${ENGINES.slice(0, -1).join(', ')} or ${ENGINES.at(-1)}`;
 
 export function isEngine(word: string): word is BucketEngine {

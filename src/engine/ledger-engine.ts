@@ -3,7 +3,7 @@
  * ledger back (see `engine-host.ts`).
  *
  * Counts, bytes and digests of the slots are kept incrementally over ledger and disk together; for that, a write looks up the
- * record that it replaces, which may read the head of a record on disk. They are persisted with each checkpoint, as of its
+ * record that it replaces, which may read the header of a record on disk. They are persisted with each checkpoint, as of its
  * instant, so that they agree with the table after a restart.
  *
  * Invariant: a reader sees the active generation over the frozen one over the disk, at every moment of a checkpoint: records that
@@ -51,7 +51,7 @@ interface LastRead {
   readonly expiresAtMs: number;
 }
 
-/** What the disk has under a key. */
+/** The result of looking up a key on disk. */
 interface Lookup {
   readonly token: number;
   readonly key: Buffer;
@@ -61,9 +61,9 @@ interface Lookup {
 export interface LedgerEngineOptions {
   /** A damaged record counts as absent, and is not repaired. */
   readonly isExpendable?: boolean;
-  /** Tokens do not follow from the keys. */
+  /** Tokens are not derived from the keys. */
   readonly hasFreeTokens?: boolean;
-  /** Default: the keys are spread. */
+  /** How keys map to slots. Default: they are spread over all slots. */
   readonly places?: KeyPlaces;
 }
 
@@ -72,7 +72,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   readonly damage = new Damage();
   readonly #disk: DiskTable;
   readonly #isExpendable: boolean;
-  /** Tokens do not follow from the keys. */
+  /** Tokens are not derived from the keys. */
   readonly #hasFreeTokens: boolean;
   readonly #places: KeyPlaces;
   readonly #ledger = new Ledger({ keepsWritten: true });
@@ -80,11 +80,11 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   readonly #recount = new SlotRecount(this.#statistics, this);
   /** The statistics in memory differ from the persisted ones. */
   #isRecounted = false;
-  /** One request may ask for a value a thousand times, and the disk store copies it each time. */
+  /** Caches the last large value: one request may read it a thousand times, and the disk store would copy it each time. */
   #lastRead: LastRead | undefined;
-  /** A command looks a key up before it writes it, and the write would ask the disk again. */
+  /** Caches the last lookup: a command looks a key up before writing it, and the write would otherwise read the disk again. */
   #lastLookup: Lookup | undefined;
-  // Digest and bytes of the present record of the key being written, as `put` or `findPresent` found it.
+  // Digest and bytes of the existing record of the key being written, as `put` or `findPresent` found it.
   #presentDigest = 0;
   #presentBytes = 0;
   #presentVersion = 0;
@@ -111,7 +111,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     if (note(RECOUNT_NOTE) !== undefined || !this.#loadStatistics(note)) this.#countAll();
   }
 
-  /** False: the statistics cannot be read. They can also be computed from the records. */
+  /** Loads the persisted statistics. Returns false if they cannot be decoded; they can then be recomputed from the records. */
   #loadStatistics(note: (name: string) => Buffer | undefined): boolean {
     try {
       for (let page = 0; page < STATISTICS_PAGES; page++) {
@@ -194,11 +194,14 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   /** Returns whether damage may hide this key, which the disk has not found. */
   #mayBeHidden(token: number, key: Buffer): boolean {
     if (this.#hasFreeTokens || this.#disk.checkAbsence === undefined) return false;
-    // The order is a second witness, in another table and under its own checksums.
+    // The key order is an independent check: it is stored in another table, with its own checksums.
     return this.#statistics.keysInSlot(slotOfToken(token)) > 0 && this.keyOrder?.excludes(key) !== true;
   }
 
-  /** The summary of a record. Also undefined when its head is damaged, since nothing is known of it then. */
+  /**
+   * Returns the summary of a record on disk, or undefined if it is absent or its header is damaged, since nothing is known about
+   * it then.
+   */
   #readSummary(token: number, key: Buffer): RecordSummary | undefined {
     const last = this.#lastLookup;
     if (last?.token === token && compareBytes(key, last.key) === 0) return last.summary;
@@ -220,13 +223,13 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     if (!this.#isExpendable) {
       if (!this.#hasFreeTokens && !isKeyWhole(damaged, this.#places))
         throw new QuoinError('CHECKPOINT_DAMAGED', `a key is damaged on the disk: ${damaged.message}`);
-      // A record whose value was damaged may lose its head later.
+      // A record that is already known to have a damaged value may later get a damaged header too.
       if (!this.damage.add(token, key, version) && version !== 0) return;
     }
     if (version === 0) this.#recount.exclude(token);
   };
 
-  /** A record that a scan meets may have been written again since. */
+  /** Records damage found by a scan, unless the key has been rewritten or cleared since. */
   readonly #noteScanned = (damaged: RecordDamaged): void => {
     const { token, key } = damaged;
     const { active, frozen } = this.#ledger;
@@ -252,7 +255,10 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     if (!this.#recount.isEmpty) this.#recount.advance();
   }
 
-  /** Looks everywhere for the record of a key, and remembers what a merge and the statistics need to know of it. */
+  /**
+   * Looks up the key in the ledger and on disk, and returns whether it exists. Stores what merges and statistics need in the
+   * `#present…` fields.
+   */
   #findPresent(token: number, key: Buffer): boolean {
     const { active } = this.#ledger;
     const inActive = active.table.find(token, key);
@@ -328,7 +334,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     return this.#findPresent(token, key) ? this.#presentVersion : 0;
   }
 
-  /** Updates the statistics for a written record; `present`: it replaces the remembered one. */
+  /** Updates the statistics for a written record. `present` means that it replaces the record described by the `#present…` fields. */
   #account(present: boolean, token: number, key: Buffer, value: Buffer, digest: number): void {
     const bytes = key.length + value.length;
     if (present) this.#count(token, 0, digest - this.#presentDigest, bytes - this.#presentBytes);
@@ -357,7 +363,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     this.#discard(token, key, this.#findPresent(token, key));
   }
 
-  /** `isPresent`: the record is in the statistics, as remembered. */
+  /** Removes a key. `isPresent` means that the statistics count its record, which the `#present…` fields describe. */
   #discard(token: number, key: Buffer, isPresent: boolean): void {
     const { active } = this.#ledger;
     // A record that was written and removed between two checkpoints never reaches the disk.
@@ -449,8 +455,8 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
         }
         const slot = slotOfToken(token);
         if (this.#hidesDisk(slot)) {
-          // Nothing on disk counts in a cleared slot. A flush clears all slots, and each disk scan has its price, so the whole
-          // run is skipped.
+          // Records on disk are ignored in a cleared slot. A flush clears all slots, and starting a disk scan is costly, so
+          // consecutive cleared slots are skipped together.
           let next = slot + 1;
           while (next < SLOT_COUNT && this.#hidesDisk(next)) next++;
           goOnFrom = firstTokenOfSlot(next);

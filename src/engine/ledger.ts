@@ -6,8 +6,8 @@
  * generation may stay as a cache until the next checkpoint: recently written keys are the most likely to be read and overwritten
  * next, and a look-up there is cheaper than one in the disk engine.
  *
- * A generation holds the newest record of each key written in its time, tombstones for removed keys, and marks for cleared slots:
- * they hide everything older in that slot.
+ * A generation holds the newest record of each key written while it was active, tombstones for removed keys, and marks for
+ * cleared slots: they hide everything older in that slot.
  *
  * Invariants:
  * - the active generation hides the one below, which hides the disk, and which agrees with the disk once it is written back;
@@ -139,7 +139,7 @@ export class Ledger {
     invariant(this.frozen === undefined, 'a ledger is frozen while another generation is written back');
     if (this.active.isEmpty) {
       this.below = undefined;
-      // Records that came and went have left their memory behind, which counts against the limit of the ledgers.
+      // Records that were written and removed again have left memory allocated, which counts against the ledger limit.
       if (this.active.memoryBytes > 0) this.active = new LedgerGeneration();
       return undefined;
     }

@@ -32,7 +32,7 @@ const GATHERED_BYTES = 256 * 1024;
 const NO_NOTES: ReadonlyMap<string, Buffer | undefined> = new Map();
 
 export interface MemoryChanges {
-  /** Called for each written record. `checksum`: if the engine has already computed it. */
+  /** Called for each written record. The engine passes `checksum` if it has already computed it. */
   written(
     token: number,
     key: Buffer,
@@ -172,7 +172,7 @@ export class MarkedChanges implements MemoryChanges {
     this.#frozen = undefined;
   }
 
-  /** The changes to write, each as it is when it is asked for. */
+  /** Yields the changes to write, each in its state at the time it is requested. */
   *#writes(generation: Generation): Generator<DiskWrite> {
     for (const { fromToken, toToken } of generation.marked.parts()) {
       let next = fromToken;
@@ -187,7 +187,7 @@ export class MarkedChanges implements MemoryChanges {
     yield* this.#removals(this.#active);
   }
 
-  /** The present state of the removed keys; more may be removed meanwhile. */
+  /** Yields the current state of each removed key. More keys may be removed meanwhile. */
   *#removals({ gone }: Generation): Generator<DiskWrite> {
     let next = 0;
     while (next < TOKEN_END) {

@@ -12,9 +12,9 @@ export class MergedCursor {
   readonly #frozen: LedgerGeneration | undefined;
   readonly #activeCursor: IndexCursor;
   readonly #frozenCursor: IndexCursor | undefined;
-  /** True when the present entry is in the active generation. */
+  /** Whether the current entry is in the active generation. */
   #atActive = true;
-  /** The present entry's token; infinite past the end. */
+  /** The current entry's token; infinite past the end. */
   token = 0;
 
   constructor(active: LedgerGeneration, frozen: LedgerGeneration | undefined, fromToken: number) {
@@ -81,7 +81,7 @@ export class MergedCursor {
     return this.#table().dataBytes(this.#reference());
   }
 
-  /** The present entry's record; undefined for a tombstone. */
+  /** Returns the current entry's record, or undefined for a tombstone. */
   record(): EngineRecord | undefined {
     const table = this.#table();
     const reference = this.#reference();
@@ -92,7 +92,7 @@ export class MergedCursor {
     return this.#table().key(this.#reference());
   }
 
-  /** True when the present entry comes before this token and key. */
+  /** Returns whether the current entry sorts before this token and key. */
   isBefore(token: number, key: Buffer): boolean {
     if (this.token !== token) return this.token < token;
     return this.#table().compare(this.#reference(), token, key) < 0;

@@ -1,5 +1,5 @@
 /**
- * A side store that waits for disk space. The batches that it applies were already decided, and cannot be taken back: a batch
+ * A side store that waits for disk space. The batches that it applies are already committed, and cannot be rolled back: a batch
  * that finds the disk full is applied again, from its beginning, until it is complete.
  */
 import type { Clock } from '../env/env.js';
@@ -55,7 +55,7 @@ export class PatientSideStore implements SideStore {
         this.refusal = undefined;
         return;
       } catch (error) {
-        // After some refusals a store can continue only when it is opened again.
+        // Some errors leave a store unusable until it is reopened, so a retry would not help.
         if (!mayPass(error) || this.#isStopped || this.#store.failure !== undefined) throw error;
         this.refusal = error;
       }

@@ -1,16 +1,16 @@
 /**
- * A disk store that waits for disk space: a commit that the disk refuses for lack of space or permissions is repeated, as a
- * whole, until it is durable. Meanwhile its data stays in memory, and in the log.
+ * A disk store that waits for disk space: a commit that fails for lack of space or permissions is retried, as a whole, until it
+ * is durable. Meanwhile its data stays in memory and in the log.
  *
- * The store below must be able to commit again after such a refusal (`mayPass`). Every other error is final, and is passed to the
- * caller.
+ * The underlying store must be able to commit again after such an error (`mayPass`). Every other error is final, and is passed to
+ * the caller.
  */
 import { QuoinError } from '../base/errors.js';
 import type { Clock, Timer } from '../env/env.js';
 import { mayPass } from '../env/system-errors.js';
 import type { DiskBatch, DiskStore, DiskTable, EngineKind } from './types.js';
 
-/** First and longest wait before a commit is repeated: each time the whole batch is written. */
+/** Initial and maximum backoff before a commit is retried. Each retry writes the whole batch. */
 const FIRST_WAIT_MS = 250;
 const LONGEST_WAIT_MS = 8000;
 

@@ -20,15 +20,15 @@ import type { DiskTable, EngineMergeResult } from './types.js';
 export interface PersistentMemoryOptions {
   /** Records merge by version, and writes since the last checkpoint are merged again after a crash. */
   readonly mergesRecords: boolean;
-  /** False when the content of the table no longer counts. */
+  /** False if the table's content on disk is obsolete and must not be loaded. */
   readonly load: boolean;
-  /** Tokens do not follow from the keys. */
+  /** Tokens are not derived from the keys. */
   readonly hasFreeTokens?: boolean | undefined;
-  /** Default: the keys are spread. */
+  /** How keys map to slots. Default: they are spread over all slots. */
   readonly places?: KeyPlaces;
 }
 
-/** Gets the share that is loaded; the loading continues when the promise is fulfilled, or at once. */
+/** Called with the fraction loaded so far. Loading continues when the returned promise resolves, or immediately if there is none. */
 export type LoadingPause = (doneShare: number) => Promise<void> | undefined;
 
 export class PersistentMemoryEngine extends MemoryEngine implements LedgeredEngine {

@@ -31,15 +31,15 @@ export interface NotedStore extends DiskStore {
 export interface SideRebuild {
   readonly home: NotedStore;
   readonly kind: EngineKind;
-  /** Undefined: it cannot be opened. */
+  /** The store to rebuild, or undefined if it cannot be opened. */
   readonly old: SideStore | undefined;
-  /** Opens a new, empty store in another place. */
+  /** Opens a new, empty store in another directory. */
   readonly openFresh: () => SideStore;
 }
 
 /**
- * Returns the number of damaged parts; 0: the store is whole, and there is no new one. Otherwise the new store is closed and
- * ready to replace the old one.
+ * Returns the number of damaged parts. 0 means that the store is intact and no new one was built. Otherwise the new store is
+ * closed and ready to replace the old one.
  */
 export async function rebuildSide({ home, kind, old, openFresh }: SideRebuild): Promise<number> {
   const number = expectedNumber(home, kind);
@@ -83,7 +83,7 @@ function isOfHomesTime(home: Notes, kind: EngineKind, { applied }: SideStore): b
   if (applied === number) return true;
   const note = home.note(REDO);
   const isPending = note !== undefined && !decodeRedoNote(note).isApplied;
-  // The home store has the rest, unless that is damaged.
+  // A store that is one batch behind can catch up from the home store's redo, unless that is damaged.
   return isPending && applied === number - 1 && home.note(noteName(REDO, DAMAGE_NOTE)) === undefined;
 }
 
@@ -105,7 +105,7 @@ function readableTables(side: SideStore): string[] {
   return unlessUnreadable(() => side.tables()) ?? [];
 }
 
-/** The result of `read`; undefined: it cannot be read. */
+/** Returns the result of `read`, or undefined if it fails with CHECKPOINT_DAMAGED. */
 function unlessUnreadable<Result>(read: () => Result): Result | undefined {
   try {
     return read();
@@ -115,7 +115,10 @@ function unlessUnreadable<Result>(read: () => Result): Result | undefined {
   }
 }
 
-/** Can the whole table be read? The engine verifies its blocks; the checksums of single records are left to their readers. */
+/**
+ * Returns whether the whole table can be read. The engine verifies its blocks; the checksums of single records are left to their
+ * readers.
+ */
 function isWhole(table: DiskTable): boolean {
   const scanned = unlessUnreadable(() => {
     table.scanSummaries(
@@ -171,7 +174,7 @@ interface Portion {
   readonly nextToken: number;
 }
 
-/** The first writes of a range. Undefined: some of it cannot be read. */
+/** Reads the first batch of records in a range. Returns undefined if part of it cannot be read. */
 function writesOf(
   side: SideStore,
   table: string,
@@ -212,7 +215,7 @@ function loseAll(damages: ReadonlyMap<string, Damage>): SideWrite[] {
   return [];
 }
 
-/** One text for each damage of a side store, given the notes of the home store. */
+/** Returns one description for each damaged part of a side store, given the notes of the home store. */
 export function findSideDamage(home: Notes, kind: EngineKind, side: SideStore | undefined): string[] {
   if (side === undefined) return ['the store cannot be opened'];
   if (!isOfHomesTime(home, kind, side)) return ['the store does not match the checkpoint of the home store'];

@@ -48,7 +48,7 @@ async function rebuildSideOf(options: StoreOptions, kind: SideEngine): Promise<n
   return damagedParts;
 }
 
-/** Undefined: it is too damaged to open. */
+/** Opens a side store. Returns undefined if it is too damaged to open. */
 export async function openUnlessDamaged(
   options: StoreOptions,
   kind: SideEngine,

@@ -16,7 +16,7 @@
  * full.
  *
  * `checksum` is the CRC-32 of key and value, `digest` the record's contribution to its slot's digest. The digest is computed from
- * checksum, key length, version and expiry, and so protects the head: a summary need not read the value.
+ * checksum, key length, version and expiry, and so protects the header: a summary need not read the value.
  *
  * A note is its CRC-32 (u32) and its bytes.
  */
@@ -41,7 +41,7 @@ const EARLIER_FORMAT = 1;
 const VERSION_AT = 9;
 const TWO_TO_48 = 2 ** 48;
 const LEAST_HEAD_BYTES = 15;
-/** Size of a head with all fields. */
+/** Size of a record header with all fields. */
 export const MAX_HEAD_BYTES = 28;
 const NOTE_HEAD_BYTES = 4;
 
@@ -67,7 +67,7 @@ export function tokenOfDiskKey(bytes: Buffer): number {
   return bytes.readUIntBE(0, TOKEN_BYTES);
 }
 
-/** `target`: a buffer for the record, which is then a part of it; default: a new buffer. */
+/** Encodes a record into the start of `target` if that is given, otherwise into a new buffer. */
 export function encodeRecord(write: DiskWrite, value: Buffer, target?: Buffer): Buffer {
   const { key, version, expiresAtMs } = write;
   const checksum = write.checksum ?? recordChecksum(key, value);
@@ -114,7 +114,7 @@ export interface StoredRecord {
   readonly isTruncated?: true;
 }
 
-/** `version`: known when the head is whole. */
+/** Creates the error for a damaged record. `version` is known only if the header is intact. */
 function damaged(table: string, storedKey: Buffer, what: string, version = 0): RecordDamaged {
   const key = storedKey.subarray(TOKEN_BYTES);
   return new RecordDamaged(`the value of key ${shownKey(key)} in table ${table} ${what}`, {
@@ -125,8 +125,8 @@ function damaged(table: string, storedKey: Buffer, what: string, version = 0): R
 }
 
 /**
- * Is the key of a record that fails its checksum whole? Its token shows that. For a long key it is unknown, since only its
- * beginning is in the database key. `places`: of the keys in its table.
+ * Returns whether the key of a record that fails its checksum is intact, by checking it against its token. Returns false for a
+ * long key, since the database key has only its prefix. `places` maps the table's keys to their tokens.
  */
 export function isKeyWhole(
   { token, key }: Pick<RecordDamaged, 'token' | 'key'>,
@@ -135,7 +135,7 @@ export function isKeyWhole(
   return key.length <= MAX_PLAIN_KEY_BYTES && places.tokenOf(key) === token;
 }
 
-/** Decodes and verifies a record. `bytes` belong to the result: the value is a view of them. */
+/** Decodes and verifies a record. The result takes ownership of `bytes`: its value is a view of them. */
 export function decodeRecord(table: string, storedKey: Buffer, bytes: Buffer): StoredRecord {
   const { version, expiresAtMs, headBytes, longKeyBytes } = decodeHead(table, storedKey, bytes, bytes.length);
   const key = keyOf(storedKey, bytes, headBytes, longKeyBytes);
@@ -159,14 +159,17 @@ function keyOf(storedKey: Buffer, bytes: Buffer, headBytes: number, longKeyBytes
     : bytes.subarray(headBytes, headBytes + longKeyBytes);
 }
 
-/** Does the token belong to the key? Assumed for a long key, which is not stored as a whole. */
+/** Returns whether the token matches the key. This is assumed for a long key, which is not stored in full. */
 export function isStoredKeyWhole(storedKey: Buffer, places: KeyPlaces): boolean {
   if (storedKey.length > TOKEN_BYTES + MAX_PLAIN_KEY_BYTES) return true;
   if (storedKey.length < TOKEN_BYTES) return false;
   return places.tokenOf(storedKey, TOKEN_BYTES) === tokenOfDiskKey(storedKey);
 }
 
-/** The verified summary from a record's head. `sizeBytes`: of the whole stored value; `bytes` may be only its beginning. */
+/**
+ * Decodes and verifies the summary in a record's header. `sizeBytes` is the size of the whole stored value, of which `bytes` may
+ * be only a prefix.
+ */
 export function decodeSummary(
   table: string,
   storedKey: Buffer,
@@ -210,11 +213,11 @@ interface Head {
   readonly version: number;
   readonly expiresAtMs: number;
   readonly headBytes: number;
-  /** 0: the key is not a long one. */
+  /** Length of the long key, or 0 if the key is not a long one. */
   readonly longKeyBytes: number;
 }
 
-/** Decodes and verifies the head. */
+/** Decodes and verifies the record header. */
 function decodeHead(table: string, storedKey: Buffer, bytes: Buffer, sizeBytes: number): Head {
   const head = readHead(storedKey, bytes, sizeBytes);
   if (typeof head !== 'string') return head;
@@ -223,8 +226,8 @@ function decodeHead(table: string, storedKey: Buffer, bytes: Buffer, sizeBytes: 
 }
 
 /**
- * The version of a record whose head has one changed byte: another replica may have the same record. Both checksums together show
- * which byte it was. 0: more than one byte has changed.
+ * Recovers the version of a record whose header has one corrupted byte, because another replica may have the same record. The two
+ * checksums together identify the byte. Returns 0 if more than one byte is corrupted.
  */
 function versionOfChangedHead(storedKey: Buffer, bytes: Buffer): number {
   const tried = Buffer.from(bytes);
@@ -243,7 +246,7 @@ function versionOfChangedHead(storedKey: Buffer, bytes: Buffer): number {
   return 0;
 }
 
-/** The head, or a text that says what is wrong with it. */
+/** Returns the record header, or a message that says what is wrong with it. */
 function readHead(storedKey: Buffer, bytes: Buffer, sizeBytes: number): Head | string {
   if (sizeBytes < LEAST_HEAD_BYTES) return 'is cut short';
   const isEarlier = bytes[0] === EARLIER_FORMAT;

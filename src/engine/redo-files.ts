@@ -2,7 +2,7 @@
  * The redo of a checkpoint: all its writes to disk engines, first written sequentially to files, one for each table. So the
  * engines can apply them in small steps, and repeat them from the beginning after a crash.
  *
- * A note of the home store says which files count, in the same form as the note of memory engines (`sequential/files-note.ts`);
+ * A note of the home store says which files are valid, in the same form as the note of memory engines (`sequential/files-note.ts`);
  * it exists until all engines have applied the files.
  */
 import { SLOT_COUNT, TOKEN_END } from '../base/slots.js';
@@ -44,7 +44,7 @@ export class RedoFiles {
     this.#options = options;
   }
 
-  /** Makes all writes durable. Returns the note that makes them count, and a function that removes the files. */
+  /** Makes all writes durable. Returns the note whose commit makes the files valid, and a function that removes the files. */
   async write(
     tables: DiskBatch['tables'],
     pace: BatchPace | undefined,
@@ -61,7 +61,7 @@ export class RedoFiles {
         const writer = new PartWriter(disk, partOf(disk, directory, table, this.#next++, slots, 0));
         writers.set(table, writer);
         for (const write of writes) {
-          // A large value gets a turn of the event loop of its own.
+          // A large value gets an event loop iteration to itself.
           if (write.value !== undefined && write.value.length >= SLICE_BYTES) await paced.pause();
           if (paced.isOver(writer.add(write))) await paced.pause();
         }
@@ -79,7 +79,7 @@ export class RedoFiles {
     return { note: encodeFilesNote(this.#next, new Map(parts)), remove };
   }
 
-  /** The redo that a crash has left in files, by table. Removes the files that do not count. */
+  /** Returns the redo that a crash has left in files, by table. Removes the files that the note does not name. */
   open(note: Buffer | undefined): ReadonlyMap<string, TableRedo> {
     const { directory, disk } = this.#options;
     const redo = new Map<string, TableRedo>();

@@ -9,9 +9,9 @@ import { REDO } from './redo-codec.js';
 import type { DamageVisitor, DiskBatch, DiskStore, DiskWrite, TokenRange } from './types.js';
 
 export interface TableDamage {
-  /** Gets a damaged record whose key is whole. */
+  /** Called for a damaged record whose key is intact. */
   readonly onRecord: DamageVisitor;
-  /** Gets a range in which the keys are unknown. */
+  /** Called for a range whose keys are unknown. */
   readonly onRange: (range: TokenRange) => void;
 }
 
@@ -21,7 +21,7 @@ export interface SalvagedStore {
   notes(): { readonly found: ReadonlyMap<string, Buffer>; readonly isWhole: boolean };
   /** Names of all tables that existed. */
   tables(): readonly string[];
-  /** The records of a table, in the order of their tokens; each is whole. */
+  /** Yields the intact records of a table, in token order. */
   records(table: string, damage: TableDamage): Iterable<DiskWrite>;
 }
 

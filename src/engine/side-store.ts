@@ -15,7 +15,7 @@ export interface SideBatch {
   readonly cleared: ReadonlyMap<string, readonly TokenRange[]>;
   /** Read in slices; a store that waits for disk space reads them again for each attempt. */
   readonly writes: Iterable<SideWrite>;
-  /** Absent: as soon as possible. */
+  /** Rate limit for the writes. Absent: they are written as fast as possible. */
   readonly pace?: BatchPace;
 }
 
@@ -29,7 +29,7 @@ export interface SideStore {
   readonly opened: Promise<void>;
   /** Why the store cannot be used, once that is known. */
   readonly failure: Error | undefined;
-  /** Why the batch in flight waits: the disk has no space for it. */
+  /** The out-of-space error that is blocking the batch in flight, if any. */
   readonly refusal?: Error | undefined;
   /** Makes a batch without disk space fail instead of waiting from now on. */
   stopWaiting?(): void;

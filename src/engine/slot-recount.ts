@@ -1,9 +1,9 @@
 /**
- * Computes the statistics of slots again that include records whose heads are damaged. The share of such a record is unknown,
- * because it follows from bytes that cannot be read any more.
+ * Recomputes the statistics of slots that contain records with damaged headers. Such a record's contribution is unknown, because
+ * it is derived from bytes that can no longer be read.
  *
- * A small slot is counted at once. A large one is counted part by part while its records change: changes of records that have been
- * counted already are added to the new statistics too.
+ * A small slot is counted at once. A large one is counted incrementally while its records change: changes to records that have
+ * already been counted are also added to the new statistics.
  */
 import { firstTokenOfSlot, slotOfToken } from '../base/slots.js';
 import type { SlotStatistics } from './slot-statistics.js';
@@ -33,7 +33,7 @@ export class SlotRecount {
   readonly #statistics: SlotStatistics;
   readonly #records: CountedRecords;
   readonly #slots = new Set<number>();
-  /** Tokens of damaged heads that are in no statistics, or will be in none after the next count. */
+  /** Tokens of records with damaged headers, which the statistics exclude, or will exclude after the next count. */
   readonly #excluded = new Set<number>();
   /** The large slot that is being counted. */
   #count: Count | undefined;
@@ -44,12 +44,12 @@ export class SlotRecount {
     this.#records = records;
   }
 
-  /** Is there nothing to count? */
+  /** Whether there is nothing to count. */
   get isEmpty(): boolean {
     return this.#slots.size === 0;
   }
 
-  /** Does it matter which records change? */
+  /** Whether the engine must report record changes to `changed`. */
   get followsChanges(): boolean {
     return this.#slots.size + this.#excluded.size > 0;
   }
@@ -58,17 +58,17 @@ export class SlotRecount {
     return this.#slots.has(slot);
   }
 
-  /** The head of the record with this token is damaged. */
+  /** Excludes the record with this token, whose header is damaged, and schedules a recount of its slot. */
   exclude(token: number): void {
     if (this.#excluded.has(token)) return;
     const slot = slotOfToken(token);
     this.#excluded.add(token);
     this.#slots.add(slot);
-    // It was still readable when it was counted.
+    // The count in progress has already included the record, which was still readable then, so it must restart.
     if (this.#count?.slot === slot && token < this.#count.nextToken) this.#count = undefined;
   }
 
-  /** A record was written or removed, and the statistics of its slot have changed by this. */
+  /** Called when a record was written or removed, with the resulting differences in its slot's statistics. */
   changed(token: number, keys: number, digest: number, bytes: number): void {
     this.#excluded.delete(token);
     const count = this.#count;

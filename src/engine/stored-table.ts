@@ -21,7 +21,7 @@ import type { DamageVisitor, DiskTable, EngineRecord, RecordSummary, ScanVisitor
 /** Gets a stored key and its bytes, which then belong to the visitor; returns false to stop. */
 export type StoredVisitor = (storedKey: Buffer, bytes: Buffer) => boolean;
 
-/** Gets at least the bytes before the value, of a record of `sizeBytes`. */
+/** Like `StoredVisitor`, but `bytes` may end where the value begins. `sizeBytes` is the size of the whole record. */
 export type HeadVisitor = (storedKey: Buffer, bytes: Buffer, sizeBytes: number) => boolean;
 
 export abstract class StoredTable implements DiskTable {
@@ -39,7 +39,7 @@ export abstract class StoredTable implements DiskTable {
     return this.read(storedKey);
   }
 
-  /** Visits keys from `start` on, in the order of their bytes, up to before `end`; undefined: all. */
+  /** Visits the keys in [start, end) in byte order. An undefined `end` means no upper bound. */
   protected abstract walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void;
 
   /** `walk` for callers that need no values: large ones need not be copied. */
@@ -144,7 +144,7 @@ export abstract class StoredTable implements DiskTable {
   }
 }
 
-/** The error with the key that was asked for: the database has only the beginning of a long key. */
+/** Returns the error with the full requested key, because the database has only the prefix of a long key. */
 function withKey(error: unknown, key: Buffer): unknown {
   if (!(error instanceof RecordDamaged) || error.key.equals(key)) return error;
   return new RecordDamaged(error.message, { token: error.token, key, version: error.version });

@@ -16,13 +16,16 @@ export function orderTableOf(bucketId: number): string {
   return `order-${bucketId}`;
 }
 
-/** The id of the bucket; undefined: the table belongs to the node itself. */
+/** Returns the id of the table's bucket, or undefined if the table belongs to the node itself. */
 export function bucketOfTable(name: string): number | undefined {
   const id = OF_BUCKET.exec(name)?.[1];
   return id === undefined ? undefined : Number(id);
 }
 
-/** Undefined: the table belongs to the node itself, and its tokens do not follow from its keys. */
+/**
+ * Returns the mapping from the table's keys to tokens, or undefined for a table of the node itself, whose tokens are not derived
+ * from its keys.
+ */
 export function placesOfTable(name: string): KeyPlaces | undefined {
   const [isOfBucket, id, slot] = OF_BUCKET.exec(name) ?? [];
   if (isOfBucket === undefined) return undefined;

@@ -67,8 +67,8 @@ export interface Engine {
    */
   readonly damage: Damage;
   /**
-   * Prepares for calls with the keys of `tokens[from]` to before `tokens[to]`: their records are fetched from main memory
-   * together, instead of one after the other by each call. Changes nothing. Worthwhile for some tens to hundreds of keys.
+   * Prefetches the records of `tokens[from]` up to but excluding `tokens[to]` into the CPU cache, so that the following calls do
+   * not each wait for main memory. Changes nothing. Worthwhile for some tens to hundreds of keys.
    */
   prefetch(tokens: Float64Array, from: number, to: number): void;
   get(token: number, key: Buffer): EngineRecord | undefined;
@@ -90,9 +90,9 @@ export interface Engine {
   readonly previousExpiresAtMs: number;
   /** The stored version of a key, without reading its value; 0 when the key is absent or damaged. */
   versionOf(token: number, key: Buffer): number;
-  /** False when there was no such record. */
+  /** Removes a record. Returns whether it existed. */
   remove(token: number, key: Buffer): boolean;
-  /** Removes the remains of a damaged record: no other replica has the key. */
+  /** Discards what is left of a damaged record, when no other replica has the key. */
   discardDamaged(token: number, key: Buffer): void;
   /**
    * Visits entries in token order from `fromToken` (inclusive) to `toToken` (exclusive); keys of equal token are visited
@@ -110,7 +110,10 @@ export interface Engine {
   addSlotBytes(sizes: Float64Array): void;
   /** Incrementally kept 32-bit digest of a slot; 0 when it is empty. */
   digestOfSlot(slot: number): number;
-  /** Are number and digest of the slot's keys inexact, because damaged records are still included? Absent: never. */
+  /**
+   * Returns whether the slot's key count and digest are inexact, because they still include damaged records. Absent: they never
+   * are.
+   */
   isCounting?(slot: number): boolean;
   clearSlot(slot: number): void;
   clear(): void;
@@ -125,31 +128,32 @@ export interface Engine {
   dataBytes(): number;
   /** When and how often keys were used; in engines that hold all records in memory. */
   readonly access?: AccessTracker;
-  /** The keys in the order of their bytes, in engines that were opened to keep it. */
+  /** The keys in byte order, in engines that were opened with an ordered index. */
   readonly keyOrder?: OrderedKeys | undefined;
 }
 
-/** Gets a key of a walk in the order of keys. Returns false to stop. The visitor must not write to the engine. */
+/** Called for each key of an ordered walk. Returns false to stop. The visitor must not write to the engine. */
 export type OrderVisitor = (key: Buffer) => boolean;
 
 export interface OrderedKeys {
   /**
-   * Visits the keys of a range in order; `isReverse`: the last one first. There may be keys among them that the engine does not
-   * have. False: the order is not known yet, and what was visited does not count; each such call brings it nearer.
+   * Visits the keys of a range in order, or in reverse order with `isReverse`. They may include keys that the engine does not
+   * have. Returns false if the index is not complete yet; the caller must then discard what was visited. Each such call builds
+   * more of the index.
    */
   walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): boolean;
-  /** Present in an order that is always known. */
+  /** Rank queries. Present only if the order is always complete. */
   readonly ranks?: KeyRanks;
   /** Runs work that adds many keys and clears no slot. The keys are put in order together, which is faster. */
   batch?<Result>(work: () => Result): Result;
 }
 
-/** An order that is always known, with the place of each key in it. Its engine has exactly these keys. */
+/** An order that is always complete and knows the rank of each key. Its engine has exactly these keys. */
 export interface KeyRanks {
   walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): void;
-  /** Number of keys before this one, which need not be there. */
+  /** Returns the number of keys before `key`, which need not exist. */
   rankOf(key: Buffer): number;
-  /** The key that has this number of others before it. */
+  /** Returns the key with this zero-based rank. */
   keyAt(rank: number): Buffer | undefined;
 }
 
@@ -178,7 +182,7 @@ export interface AccessTracker {
    * the order is kept already.
    */
   track(): void;
-  /** The reading of a monotonic clock for all further uses. To be set once per batch; it never goes back. */
+  /** The monotonic clock reading that later accesses are stamped with. Set it once per batch; it never goes back. */
   timeMs: number;
   /** Gives these slots an order of their own, with this number. All other slots are in order 0. */
   separate(order: number, slots: Iterable<number>): void;
@@ -188,8 +192,8 @@ export interface AccessTracker {
   countOf(order: number): number;
   readonly count: number;
   /**
-   * Notes that a read has used this key (a write counts by itself); false when it is absent. Its count of uses is then at least
-   * `leastFrequency`: another replica that has seen more uses reports its own count.
+   * Records a read of this key; writes are recorded automatically. Returns false if the key is absent. The key's access counter
+   * is raised to at least `leastFrequency`, with which another replica that has seen more accesses reports its own counter.
    */
   touch(token: number, key: Buffer, leastFrequency?: number): boolean;
   /** Time since the key was last used; undefined when it is absent. */
@@ -216,13 +220,16 @@ export interface AccessTracker {
   memoryBytes(): number;
   /** The part of `memoryBytes` that is free for new records. */
   freeBytes(): number;
-  /** True when the engine has room for hardly any more records, whatever the bound: writes must be refused before they are logged. */
+  /**
+   * Whether the engine is almost out of capacity for records, regardless of `maxMemory`. Writes must then be rejected before they
+   * are logged.
+   */
   readonly isFull: boolean;
   /** Approximate memory for a record with this many bytes of key and value. */
   recordBytes(dataBytes: number): number;
   /**
-   * Moves up to `maxRecords` records together to free unused memory; returns the number of moved records. 0: no more memory can
-   * be freed. Every record's token must follow from its key.
+   * Relocates up to `maxRecords` records to free unused memory. Returns the number of moved records, or 0 if no more memory can
+   * be freed. Every record's token must be derivable from its key.
    */
   compact(maxRecords: number): number;
 }
@@ -252,7 +259,7 @@ export interface DiskStore {
   readonly kind: EngineKind;
   /** Damage that the store has found by itself. Its writers check this from time to time. */
   readonly failure?: Error | undefined;
-  /** Why the commit in flight waits: the disk has no space for it. */
+  /** The out-of-space error that is blocking the commit in flight, if any. */
   readonly refusal?: Error | undefined;
   /** Makes a commit without disk space fail instead of waiting from now on. */
   stopWaiting?(): void;
@@ -264,7 +271,7 @@ export interface DiskStore {
   openTable(name: string, kind?: EngineKind): DiskTable;
   /** Removes a table with the next commit, in its transaction; until then it can be read. It must not be written to any more. */
   dropTable(name: string): void;
-  /** A durable note (the index a group's state reflects, its sessions, ...). */
+  /** Returns a note: a named piece of durable metadata, such as a group's applied index or its sessions. */
   note(name: string): Buffer | undefined;
   /** Writes a copy to an empty directory, as of one moment, while the store is in use. Absent: the store cannot do that. */
   copyTo?(directory: string): Promise<void>;
@@ -286,13 +293,13 @@ export interface DiskBatch {
   readonly tables: ReadonlyMap<string, Iterable<DiskWrite>>;
   /** `undefined` removes the note. */
   readonly notes: ReadonlyMap<string, Buffer | undefined>;
-  /** The approximate content of some tables after this batch: it shows how much of their files is dead. */
+  /** Approximate keys and bytes of some tables after this batch, from which the store estimates how much of their files is dead. */
   readonly counts?: ReadonlyMap<string, StoredCounts>;
-  /** Absent: as soon as possible. */
+  /** Rate limit for the writes. Absent: they are written as fast as possible. */
   readonly pace?: BatchPace;
 }
 
-/** How fast a commit should be written that gives way to other work. */
+/** The rate limit of a commit that yields to other work. */
 export interface WritePace {
   /**
    * The share of the writes that should be done by now; 1 or more: all of them, because a caller is waiting. Called repeatedly,
@@ -302,7 +309,7 @@ export interface WritePace {
 }
 
 export interface BatchPace extends WritePace {
-  /** The number of writes in the tables, or a little more: it shows which share is done. */
+  /** The number of writes in the tables, or slightly more. It is used to compute the fraction that is done. */
   readonly writeCount: number;
 }
 
@@ -310,8 +317,8 @@ export interface BatchPace extends WritePace {
 export type DamageVisitor = (damaged: RecordDamaged) => void;
 
 /**
- * Gets the writes to a table in the order of time: later calls undo earlier ones. Keys and values are parts of larger buffers
- * that do not change.
+ * Receives a table's writes in the order in which they were made: later calls override earlier ones. Keys and values are views of
+ * larger buffers. The buffer of a small block is reused (`sequential/part.ts`), so the sink must copy what it keeps.
  */
 export interface RecordSink {
   put(
@@ -335,20 +342,23 @@ export interface RecordSink {
 export interface DiskTable {
   get(token: number, key: Buffer): EngineRecord | undefined;
   /**
-   * Throws when `get` may have missed a key because it or an adjacent key is damaged. For tables whose tokens follow from their
-   * keys. Absent: the store protects its keys itself.
+   * Throws when `get` may have missed a key because it or an adjacent key is damaged. For tables whose tokens are derived from
+   * their keys. Absent: the store protects its keys itself.
    */
   checkAbsence?(token: number, key: Buffer): void;
-  /** The summary of a record without reading its value; checks the record's head only. */
+  /** The summary of a record without reading its value; checks the record's header only. */
   summary(token: number, key: Buffer): RecordSummary | undefined;
   scan(fromToken: number, toToken: number, visitor: ScanVisitor, onDamaged?: DamageVisitor): void;
-  /** `scan` without values; checks only the records' heads. */
+  /** `scan` without values; checks only the records' headers. */
   scanSummaries(
     fromToken: number,
     toToken: number,
     visitor: (token: number, key: Buffer, summary: RecordSummary) => boolean,
     onDamaged?: DamageVisitor,
   ): void;
-  /** Reads the whole table, faster than `scan`, and repeatedly yields the share that is done. Absent or undefined: not possible. */
+  /**
+   * Reads the whole table faster than `scan`, and repeatedly yields the fraction that is done. A table that cannot do this lacks
+   * the method or returns undefined.
+   */
   load?(sink: RecordSink): Iterable<number> | undefined;
 }

@@ -28,12 +28,12 @@ export class WritePortions {
     this.#size = size;
   }
 
-  /** False once all writes have been in a portion. */
+  /** Whether writes remain that no portion has included yet. */
   get isMore(): boolean {
     return this.#sources.some(({ isOver }) => !isOver);
   }
 
-  /** The next portion, to be read before another one is asked for. It can be read again, for a commit that is repeated. */
+  /** Returns the next portion, which must be read before the next call. It can be read again if its commit is retried. */
   next(): DiskBatch['tables'] {
     const left = { ...this.#size };
     return new Map(
@@ -41,7 +41,7 @@ export class WritePortions {
     );
   }
 
-  /** Takes writes from the source when they are asked for: a commit has turns of the event loop between them. */
+  /** Takes writes from the source lazily, because a commit yields to the event loop between them. */
   #take(source: Source, left: { writes: number; bytes: number }): Iterable<DiskWrite> {
     const taken: DiskWrite[] = [];
     const takeOne = (): boolean => {

@@ -1,9 +1,9 @@
 /**
- * Splits a long run of writes into slices, with turns of the event loop between them, so that requests are served while a
+ * Splits a long run of writes into slices, yielding to the event loop between them, so that requests are served while a
  * checkpoint is written. A slice ends by count, by size or by time, whichever comes first.
  *
- * Writes may have a pace, like PostgreSQL's checkpoints: while they are ahead of schedule the node rests between slices, and the
- * work hardly affects throughput and latency. Without a pace it took half of the node's time.
+ * Writes may be rate-limited (`pace`), like PostgreSQL's checkpoints: while they are ahead of schedule the writer sleeps between
+ * slices, and the work hardly affects throughput and latency. Without a rate limit it took half of the node's time.
  */
 import type { Clock, Timer } from '../env/env.js';
 import type { BatchPace } from './types.js';
@@ -14,7 +14,7 @@ export const SLICE_BYTES = 1 << 20;
 const MAX_MS = 2;
 /** Number of writes between two readings of the clock. */
 const CLOCK_STEP = 32;
-/** Interval at which a resting writer checks whether more is due. */
+/** Interval at which a sleeping writer checks whether more writes are due. */
 const REST_MS = 20;
 
 export class WriteSlices {
@@ -26,7 +26,7 @@ export class WriteSlices {
   #hurries = false;
   #resting: { readonly timer: Timer; readonly end: () => void } | undefined;
 
-  /** Without a pace there is no rest. */
+  /** Without `pace` the writer never sleeps between slices. */
   constructor(clock: Clock, pace?: BatchPace) {
     this.#clock = clock;
     this.#pace = pace;
@@ -42,12 +42,13 @@ export class WriteSlices {
   }
 
   /**
-   * Lets the event loop turn, and rests while the writes are ahead of schedule. `written`: the number of finished writes, in
-   * terms of the pace's count. One promise for each slice, not for each write.
+   * Yields to the event loop, and sleeps while the writes are ahead of schedule. `written` is the number of finished writes, out
+   * of the pace's `writeCount`. Costs one promise for each slice, not for each write.
    */
   async pause(written = 0): Promise<void> {
     await new Promise<void>((resolve) => {
-      // Callbacks deferred while the loop polls run in the same turn, before any timer: so the second `defer` reaches the next turn.
+      // Callbacks deferred during the poll phase run in the same loop iteration, before any timer. The second `defer` is needed
+      // to reach the next iteration.
       if (this.#isDue(written)) this.#clock.defer(() => this.#clock.defer(resolve));
       else this.#rest(written, resolve);
     });
@@ -72,7 +73,7 @@ export class WriteSlices {
     this.#resting = { timer, end };
   }
 
-  /** Ends the present rest, and all later ones. */
+  /** Ends the current sleep and disables all later ones. */
   hurry(): void {
     this.#hurries = true;
     const resting = this.#resting;
@@ -83,7 +84,7 @@ export class WriteSlices {
   }
 }
 
-/** The pace for the rest of a batch after this many writes. */
+/** Returns the rate limit for the rest of a batch after `written` writes. */
 export function restOfPace(pace: BatchPace, written: number): BatchPace {
   const writeCount = Math.max(1, pace.writeCount - written);
   return {

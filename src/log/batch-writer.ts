@@ -1,7 +1,7 @@
 /**
  * Encodes the records of one batch into a reused buffer: a batch is encoded as it is gathered, and written with one write. A
- * large payload is not copied: it stays where it is, and the batch is written in parts. That takes so long that it happens in the
- * background.
+ * large payload is not copied: it stays where it is, and the batch is written in parts. Such a write is slow, so it happens in
+ * the background.
  *
  * Invariant: the buffer's first bytes are reserved for the batch header, so a record's position in the file is the batch's
  * position plus the offset returned here. A buffer that a huge batch has enlarged is released, and so is the buffer of a batch in
@@ -23,7 +23,7 @@ import {
 
 const INITIAL_BYTES = 64 * 1024;
 const KEPT_BYTES = 8 * 1024 * 1024;
-/** The limit of one write, and of reading back a segment, less room for the segment's other batches. */
+/** The size limit for one write and for reading back a segment, minus space for the segment's other batches. */
 const LARGEST_BATCH_BYTES = 2 ** 31 - 2 ** 28;
 
 /** A payload that is written without being copied. */
@@ -49,7 +49,7 @@ export class BatchWriter {
     return this.#length + this.#largeBytes;
   }
 
-  /** Does the batch have a payload that was not copied? */
+  /** Whether the batch has a payload that was not copied. */
   get isInParts(): boolean {
     return this.#largeBytes > 0;
   }
@@ -105,7 +105,7 @@ export class BatchWriter {
     return this.#finish(this.#start(group, RecordKind.removeGroup, RECORD_HEADER_BYTES));
   }
 
-  /** Completes the batch: its parts, in order. A single part is valid until `begin`; several parts stay valid. */
+  /** Completes the batch and returns its parts, in order. A single part is valid until `begin`; several parts stay valid. */
   seal(sequence: number, salt: number): Buffer[] {
     writeBatchHeader(this.#buffer, this.lengthBytes - BATCH_HEADER_BYTES, sequence, salt);
     const parts: Buffer[] = [];

@@ -2,8 +2,8 @@
  * Recovers a record in which a single byte has changed, which is the most common damage on disks. The checksum shows which byte
  * it was: in a short record, every change of one byte changes CRC-32 in a different way.
  *
- * When several bytes have changed, the checksum may still seem to point to one of them. That is so unlikely that the result may
- * decide which record it was. It never decides a value: no content is read from here.
+ * When several bytes have changed, the checksum may still seem to point to one of them. That is unlikely enough for the result to
+ * be trusted to identify the record. It is never trusted for data: no content is read from here.
  */
 import { isDoubtful } from '../protocol/doubtful-entry.js';
 import {
@@ -25,26 +25,29 @@ const ADDED = Uint32Array.from({ length: 256 }, (_, byte) => {
   for (let bit = 0; bit < 8; bit++) remainder = (remainder >>> 1) ^ (remainder & 1 ? POLYNOMIAL : 0);
   return remainder;
 });
-/** For each highest byte of a number in `ADDED`, the byte that has this effect: there is exactly one. */
+/** Maps the highest byte of each value in `ADDED` to the one input byte that produces that value. */
 const BYTE_OF = new Uint8Array(256);
 for (const [byte, added] of ADDED.entries()) BYTE_OF[added >>> 24] = byte;
 
 export interface ChangedRecord {
-  /** Position behind the record. */
+  /** The position just past the record. */
   readonly end: number;
   readonly group: number;
-  /** Undefined: the record was a term and a vote. */
+  /** Undefined if the record was a hard state (term and vote). */
   readonly entry: ChangedEntry | undefined;
 }
 
 export interface ChangedEntry {
   readonly index: number;
   readonly term: number;
-  /** Does the payload stand for a doubtful entry (`doubtful-entry.ts`)? */
+  /** Whether the payload is the placeholder for a doubtful entry (`doubtful-entry.ts`). */
   readonly isDoubtful: boolean;
 }
 
-/** Undefined: more than one byte has changed, or the record was neither an entry nor a vote. */
+/**
+ * Identifies a record with one corrupted byte. Returns undefined if more than one byte has changed, or if the record was neither
+ * an entry nor a vote.
+ */
 export function recordBehindChange(bytes: Buffer, start: number, limit: number): ChangedRecord | undefined {
   if (start + RECORD_HEADER_BYTES > limit) return undefined;
   const length = bytes.readUInt32LE(start);
@@ -67,12 +70,15 @@ export function recordBehindChange(bytes: Buffer, start: number, limit: number):
   return { end, group, entry };
 }
 
-/** Has only one byte of the stored checksum changed? */
+/** Returns whether only one byte of the stored checksum has changed. */
 function isOneByte(difference: number): boolean {
   return [0xff, 0xff00, 0xff0000, 0xff000000].some((mask) => (difference & ~mask) === 0);
 }
 
-/** Traces the checksum back from the end to the byte that explains this difference, and corrects it. False: no single byte does. */
+/**
+ * Traces the checksum back from the end to the byte that explains this difference, and corrects it. Returns false if no single
+ * byte explains it.
+ */
 function changeBack(record: Buffer, difference: number): boolean {
   let rest = difference;
   for (let at = record.length - 1; at >= 0; at--) {

@@ -7,10 +7,10 @@
  */
 import type { LogEntry } from '../protocol/log-core.js';
 
-/** Not worth a copy; the buffers of a `ByteWriter` also have this much to spare. */
+/** Wasting this many bytes is not worth a copy; the buffers of a `ByteWriter` have this much slack too. */
 const SPARE_BYTES = 1024;
 
-/** The entries as they are, or with all their payloads in one buffer of their own. */
+/** Returns the entries unchanged, or with all their payloads copied into one new buffer. */
 export function compactPayloads(entries: readonly LogEntry[]): readonly LogEntry[] {
   let payloadBytes = 0;
   let heldBytes = 0;
@@ -20,7 +20,7 @@ export function compactPayloads(entries: readonly LogEntry[]): readonly LogEntry
     const { buffer } = payload;
     if (buffer === previous) continue;
     previous = buffer;
-    // The pool of Node.js for small buffers also holds other buffers that stay alive.
+    // Node.js's pool for small buffers is not counted, because other live buffers keep it in memory anyway.
     if (buffer.byteLength !== Buffer.poolSize) heldBytes += buffer.byteLength;
   }
   if (heldBytes <= 2 * payloadBytes + SPARE_BYTES) return entries;

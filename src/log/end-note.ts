@@ -6,13 +6,13 @@
  * whole. A node that continued from there would have forgotten votes and entries that it has promised to keep.
  *
  * The file itself is not synced: that would double the price of a write. It survives the death of the process in the system's
- * cache. After a power failure it may be older, and then notices less; it is never ahead of the log.
+ * cache. After a power failure it may be older, and then detects less; it is never ahead of the log.
  *
  * Invariants:
  * - a batch is named only after it is durable;
  * - the note says whether batches after the named one were acknowledged too (`syncsLater`), and is durable before the first of
  *   them is acknowledged;
- * - two slots in different sectors are written in turn, so that a torn write leaves the other intact;
+ * - two slots in different sectors are written alternately, so that a torn write leaves the other intact;
  * - the file is created once and never replaced: it is the mark that tells a copied directory from the original
  *   (`src/server/starts.ts`).
  */
@@ -72,7 +72,7 @@ export class EndNote {
       throw new QuoinError('LOG_DAMAGED', `${path} is missing`, { remedy: FILE_REMEDY });
   }
 
-  /** The last batch that is known to be durable, when later ones were acknowledged before they were synced. */
+  /** The last batch known to be durable, if later ones were acknowledged before they were synced; otherwise undefined. */
   get syncedUpTo(): number | undefined {
     return this.#known?.syncsLater === true ? this.#known.sequence : undefined;
   }
@@ -149,7 +149,7 @@ export function writeEndNote(disk: Disk, path: string, end: LogEnd, syncsLater: 
   file.close();
 }
 
-/** The newest valid slot of the file; undefined: there is none. */
+/** Returns the newest valid slot of the file, or undefined if there is none. */
 export function newestNote(path: string, bytes: Buffer): KnownEnd | undefined {
   let newest: KnownEnd | undefined;
   for (const at of [0, SLOT_DISTANCE_BYTES]) {

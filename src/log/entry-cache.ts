@@ -1,13 +1,13 @@
 /**
  * Decides how much of the log stays in memory. Entries that every follower and the local state have read are needed only by a
  * follower that was away for a moment, so a few of them are enough; older ones are on disk. Entries that are still to be read
- * stay as long as there is room.
+ * stay as long as the cache has space.
  */
 import { LIMITS } from '../base/limits.js';
 import type { CacheUse, LogPosition } from './entry-table.js';
 import type { GroupState } from './group-state.js';
 
-/** Share of a bound that is freed in one go. */
+/** The fraction of a limit that is freed at a time. */
 const FREED_SHARE = 1 / 8;
 
 export class EntryCache {
@@ -15,7 +15,7 @@ export class EntryCache {
   readonly use: CacheUse = { bytes: 0 };
   readonly #limitBytes: number;
   readonly #readLimitBytes: number;
-  /** Below this size nothing can be evicted. */
+  /** No eviction is attempted until the cache exceeds this size. */
   #dueBytes: number;
 
   constructor(limitBytes: number = LIMITS.logCacheBytes) {

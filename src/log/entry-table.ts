@@ -1,9 +1,9 @@
 /**
- * Where one group's entries are: for each retained index its term, its place on disk and, while the cache has room, the entry
+ * Where one group's entries are: for each retained index its term, its position on disk and, while the cache has space, the entry
  * itself. The table consists of chunks of typed arrays, so an entry costs some 30 bytes beside its cached payload and every
  * look-up is O(1).
  *
- * Invariants: the retained indexes are `base` + 1 to `last`, without gaps; places never go back as the index grows; the cached
+ * Invariants: the retained indexes are `base` + 1 to `last`, without gaps; positions never decrease as the index grows; the cached
  * entries are a suffix (`cachedFrom` to `last`), because followers that keep up read the newest entries, and the others read on
  * towards them. An entry that has not been written to disk yet is never evicted.
  */
@@ -15,8 +15,8 @@ const CHUNK_ENTRIES = 256;
 /** Reading back an entry larger than this would hold up the event loop. */
 const LARGE_PAYLOAD_BYTES = LIMITS.maxAppendBytes;
 /**
- * When a log is cut, an entry without payload counts as this share of an entry: some protocols write mostly empty entries, which
- * take little room.
+ * When the log is trimmed to a number of entries, an entry without payload counts as this fraction of an entry: some protocols
+ * write mostly empty entries, which take little space.
  */
 const EMPTY_SHARE = 1 / 8;
 /** Memory for a cached entry's objects beside its payload, so that empty payloads count too. */
@@ -79,7 +79,7 @@ export class EntryTable {
   get cachedBytes(): number {
     return this.#cachedBytes;
   }
-  /** Payload of all retained entries. */
+  /** Total payload size of all retained entries. */
   get retainedBytes(): number {
     return this.#retainedBytes;
   }
@@ -153,7 +153,7 @@ export class EntryTable {
     this.#baseTerm = term;
   }
 
-  /** -1 when the index is neither retained nor the base. */
+  /** Returns the term at this index, or -1 if the index is neither retained nor the base. */
   term(index: number): number {
     if (index === this.#base) return this.#baseTerm;
     if (index < this.#base || index > this.#last) return -1;
@@ -189,7 +189,7 @@ export class EntryTable {
     return this.#chunk(index).cached[index % CHUNK_ENTRIES];
   }
 
-  /** Updates the place of an entry that has been written again. */
+  /** Updates the position of an entry that has been rewritten. */
   relocate(index: number, segment: number, offset: number): void {
     const chunk = this.#chunk(index);
     chunk.segments[index % CHUNK_ENTRIES] = segment;
@@ -197,8 +197,8 @@ export class EntryTable {
   }
 
   /**
-   * Evicts the oldest cached entries, up to `lastIndex` and written before `written`, until `bytes` are freed; returns how many
-   * bytes were. Large entries after `neededAfter` stay.
+   * Evicts the oldest cached entries, up to `lastIndex` and written before `written`, until `bytes` are freed; returns the number
+   * of bytes freed. Large entries after `neededAfter` stay.
    */
   evict(
     bytes: number,

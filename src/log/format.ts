@@ -85,7 +85,7 @@ export function encodeSegmentHeader(
   return header;
 }
 
-/** Undefined when magic or checksum are wrong. The version may still be unknown. */
+/** Returns undefined if the magic or the checksum is wrong. The version is not checked. */
 export function decodeSegmentHeader(bytes: Buffer): SegmentHeader | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES || SEGMENT_MAGIC.compare(bytes, 0, 8) !== 0) return undefined;
   const salt = bytes.readUInt32LE(36);
@@ -113,7 +113,7 @@ export function writeBatchHeader(buffer: Buffer, lengthBytes: number, sequence: 
   buffer.writeUInt32LE(checksum(buffer, 0, 16, salt), 16);
 }
 
-/** Undefined when there is no valid batch header of this segment at `position`. */
+/** Returns undefined if there is no valid batch header of this segment at `position`. */
 export function readBatchHeader(buffer: Buffer, position: number, salt: number): BatchHeader | undefined {
   if (position + BATCH_HEADER_BYTES > buffer.length) return undefined;
   if (buffer.readUInt32LE(position) !== BATCH_MARKER_NUMBER) return undefined;

@@ -26,7 +26,7 @@ export class GroupState implements GroupLog {
   readonly table: EntryTable;
   readonly #find: FindSegment;
   hardState: HardState = NO_HARD_STATE;
-  /** Segments that hold the group's present hard state and its present compaction or reset mark; 0: none. */
+  /** The segments that hold the group's current hard state and its current compaction or reset mark; 0 if there is none. */
   hardStateSegment = 0;
   markSegment = 0;
   recovered: RecoveredGroup = EMPTY;
@@ -43,7 +43,7 @@ export class GroupState implements GroupLog {
     this.#find = find;
   }
 
-  /** Takes the present state as the one that recovery found. */
+  /** Records the current state as the result of recovery. */
   settle(): void {
     const { base, baseTerm, last } = this.table;
     this.recovered = {

@@ -1,19 +1,19 @@
 /**
- * Admits large entries to the log one after the other. A commit waits for the disk until everything before it in the log is
- * written: with a few hundred megabytes in one batch, votes and small writes of all groups would wait for many seconds.
+ * Admits large entries to the log one at a time. A commit waits until everything before it in the log is written to disk: with a
+ * few hundred megabytes in one batch, votes and small writes of all groups would wait for many seconds.
  *
- * Invariant: callers get their turns in the order in which they asked, and need not give a turn back. An unused turn ends at
- * once.
+ * Invariant: callers are admitted in the order in which they asked, and need not release anything. If an admitted caller appends
+ * nothing, the next one is admitted at once.
  */
 import { LIMITS } from '../base/limits.js';
 import type { Clock } from '../env/env.js';
 
 export class LargeTurns {
   readonly #clock: Pick<Clock, 'defer'>;
-  /** Bytes in the log that wait for the disk. */
+  /** Returns the number of bytes in the log that are waiting to be written to disk. */
   readonly #waitingBytes: () => number;
   #waiting: (() => void)[] = [];
-  /** A caller has the turn, and its entry is not in the log yet. */
+  /** A caller has been admitted, and its entry is not in the log yet. */
   #isTaken = false;
 
   constructor(clock: Pick<Clock, 'defer'>, waitingBytes: () => number) {
@@ -33,7 +33,7 @@ export class LargeTurns {
     this.#isTaken = true;
     this.#clock.defer(() => {
       this.#waiting.shift()?.();
-      // By then the caller's turn of the event loop is over, and its entry is in the log.
+      // By then the caller's loop iteration is over, and its entry is in the log.
       this.#clock.defer(() => {
         this.#isTaken = false;
         this.next();
@@ -41,7 +41,7 @@ export class LargeTurns {
     });
   }
 
-  /** The log takes no more entries. */
+  /** Drops the waiting callers, because the log accepts no more entries. */
   end(): void {
     this.#waiting = [];
   }

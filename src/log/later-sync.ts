@@ -1,12 +1,12 @@
 /**
- * Syncs the log after commits have been answered (`storage.sync` is `interval` or `never`).
+ * Syncs the log after commits have been acknowledged (`storage.sync` is `interval` or `never`).
  *
- * A commit is answered once its batch is in the system's cache, where it survives the death of the process. Data that must
- * survive a power failure demands a sync, and its commit waits for that.
+ * A commit is acknowledged once its batch is in the system's cache, where it survives a process crash. Data that must survive a
+ * power failure demands a sync, and its commit waits for that.
  *
  * Invariants:
- * - commits are answered in order: one that waits for a sync holds back the later ones, because an answer implies that all
- *   earlier commits are done;
+ * - commits are acknowledged in order: one that waits for a sync holds back the later ones, because an acknowledgement implies
+ *   that all earlier commits are done;
  * - `synced` is called for a batch only after it is durable;
  * - with `interval` little data is ever acknowledged and not synced: when a sync takes longer than `LIMITS.logSyncLagMs`, commits
  *   wait for it.
@@ -25,11 +25,11 @@ export interface LaterSyncOptions {
   readonly failed: (error: unknown) => void;
 }
 
-/** Answers a commit. */
+/** The callback that acknowledges or fails a commit. */
 type Answer = (error?: Error) => void;
 
 interface WaitingCommit {
-  /** The batch that must be synced before the answer; 0: the commit only waits for earlier ones. */
+  /** The batch that must be synced before the acknowledgement; 0 if the commit only waits for earlier ones. */
   readonly needs: number;
   readonly answer: Answer;
 }
@@ -41,7 +41,7 @@ export class LaterSync {
   /** The newest batch that was written, and the newest that was synced. */
   #written: number;
   #synced: number;
-  /** When the sync in flight began; undefined: there is none. */
+  /** When the sync in flight began; undefined if none is in flight. */
   #beganMs: number | undefined;
   #timer: Timer | undefined;
   #failed = false;
@@ -57,7 +57,7 @@ export class LaterSync {
     return this.#beganMs === undefined && (this.#failed || this.#synced >= this.#written);
   }
 
-  /** Called when all batches up to this one are written. `isDemanded`: the commit is answered when they are durable. */
+  /** Called when all batches up to this one are written. With `isDemanded`, the commit is acknowledged only once they are durable. */
   written(sequence: number, isDemanded: boolean, answer: Answer): void {
     this.#written = sequence;
     this.#waiting.push({ needs: isDemanded || this.#lags() ? sequence : 0, answer });
@@ -81,7 +81,7 @@ export class LaterSync {
     else this.#goOn();
   }
 
-  /** Returns the commits that have not been answered: the log has failed or was closed. */
+  /** Removes and returns the unacknowledged commits, for when the log has failed or was closed. */
   takeWaiting(): Answer[] {
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -141,7 +141,7 @@ export class LaterSync {
   }
 
   #reached(sequence: number, tookMs: number): void {
-    // A blocking sync may have finished earlier.
+    // A blocking sync may have advanced `#synced` further in the meantime.
     this.#synced = Math.max(this.#synced, sequence);
     this.#options.synced(this.#synced, tookMs);
     this.#answer();

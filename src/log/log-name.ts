@@ -1,4 +1,7 @@
-/** Names the log behind a number, for messages. Groups keep a log for each replication: a Raft log has the number of its group. */
+/**
+ * Turns a log number into a name for messages. A group keeps one log for each replication protocol; its Raft log has the group's
+ * number.
+ */
 const GROUPS = 0x10000;
 const JOURNAL = 0xffff;
 

@@ -19,7 +19,7 @@ export interface MergedSegment {
   readonly damagedPlaces: number;
 }
 
-/** Undefined: these are not copies of one segment. */
+/** Returns undefined if the two are not copies of the same segment. */
 export function mergeSegments(one: Buffer, other: Buffer): MergedSegment | undefined {
   if (one.equals(other)) return { bytes: one, damagedPlaces: 0 };
   const salt = saltOf(one) ?? saltOf(other) ?? saltOfDamaged(one) ?? saltOfDamaged(other);

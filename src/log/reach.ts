@@ -57,7 +57,7 @@ export class LogReach {
     this.#newestSegment = newestSegment;
   }
 
-  /** `extend` in the background: the event loop continues while the disk works. The callback comes once, and later. */
+  /** Like `extend`, but without blocking the event loop. The callback is called once, asynchronously. */
   extendInBackground(newestSegment: number, onDurable: (error: Error | undefined) => void): void {
     this.#disk.replaceInBackground(this.#path, encodeReach(newestSegment), (error) => {
       if (error === undefined) this.#newestSegment = newestSegment;
@@ -72,7 +72,7 @@ function encodeReach(newestSegment: number): Buffer {
 
 interface StoredReach {
   readonly newestSegment: number;
-  /** False: written by a version that kept neither a checksum nor an end note. */
+  /** False if the file was written by a version that kept neither a checksum nor an end note. */
   readonly isSealed: boolean;
 }
 

@@ -1,7 +1,7 @@
 /**
  * Reads the log back: finds which batches are whole and where the log ends, and tells a torn tail from damage.
  *
- * The rule. Batch n + 1 is written only after batch n has been synced, and a new segment is begun only after all batches of the
+ * The rule: batch n + 1 is written only after batch n has been synced, and a new segment is begun only after all batches of the
  * previous one have been. So only the last batch can be torn, in whatever order its sectors reached the disk, and it has never
  * been acknowledged: it is cut off. Any other fault is damage: a bad batch in a closed segment, a bad batch with a later one
  * after it, a segment missing between others, entries missing without a mark that they were dropped. Damage is reported as
@@ -13,7 +13,7 @@
  * may have destroyed any of the batches after the last synced one, in any order. There the log ends before the first batch that
  * is not whole, and later whole ones are dropped too. A segment is still begun only when the previous one is synced as a whole.
  *
- * "A later one after it" is found by the batch headers: they have a sequence and are salted with their segment's own header, so
+ * A later batch is recognized by its header: batch headers have a sequence and are salted with their segment's own header, so
  * neither an older segment's bytes nor a client's data can pass for one. Stale bytes cannot either: a torn tail is overwritten
  * with zeros, and that is synced, before the log is used again; so the last batch is followed by zeros, or by one torn batch, and
  * never by anything older.
@@ -52,7 +52,7 @@ export interface Recovered {
   readonly nextSequence: number;
 }
 
-/** Names such as `lost+found`: a fresh mount with them is not a foreign directory. */
+/** Names such as `lost+found`, which a fresh mount contains and which do not make a directory foreign. */
 const HARMLESS_NAMES = new Set(['lost+found']);
 
 function damaged(path: string, offset: number, reason: string): QuoinError {
@@ -124,7 +124,7 @@ function findSegments(
       throw damaged(`${directory}/${segmentName(expected)}`, 0, 'the segment is missing');
   }
   if (unfinished !== undefined) {
-    // A segment is begun while the previous one exists.
+    // A new segment is only begun while the previous one exists, so their numbers must be consecutive.
     const expected = (found[found.length - 1]?.number ?? 0) + 1;
     if (numbers[numbers.length - 1] !== expected)
       throw damaged(`${directory}/${segmentName(expected)}`, 0, 'the segment is missing');
@@ -177,7 +177,7 @@ function scanSegment(
         if (problem !== undefined) throw damaged(path, at, problem);
         at = next;
       }
-      // The first batch that was never synced where syncs come later, otherwise the last batch.
+      // If syncs are deferred, the first batch that was never synced is in doubt; otherwise only the last batch is.
       if (inDoubt === -1 || syncedUpTo === undefined || sequence <= syncedUpTo + 1) inDoubt = position;
       position = end;
       sequence++;

@@ -13,7 +13,7 @@ import { ENTRY_OVERHEAD_BYTES, RECORD_HEADER_BYTES, RecordKind, readU64 } from '
 import { type FindSegment, GroupState } from './group-state.js';
 import { nameOfLog } from './log-name.js';
 
-/** The fault of a record whose checksum is right; undefined: none. */
+/** What is wrong with a record whose checksum is valid; undefined if nothing is. */
 export type ReplayProblem = string | undefined;
 
 const WRONG_LENGTH = 'a record has the wrong length';

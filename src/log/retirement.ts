@@ -12,16 +12,16 @@ import type { BatchWriter } from './batch-writer.js';
 import type { EntryTable } from './entry-table.js';
 import type { GroupState } from './group-state.js';
 
-/** A group's entries are copied only when they are at least this many segments behind: copying has its price. */
+/** A group's entries are copied only when they are at least this many segments behind, because copying is costly. */
 const RELOCATION_AGE_SEGMENTS = 2;
 
-/** One batch takes at most this many times the size below which a group is copied. */
+/** The copies in one batch total at most this many times `relocationBytes`. */
 const GROUPS_PER_BATCH = 4;
 
 export interface RetirementPlan {
-  /** The batch that is about to be written, which takes the copies. */
+  /** The batch that is about to be written, which receives the copies. */
   readonly writer: BatchWriter;
-  /** The place of that batch: its segment, and its start in it. */
+  /** The position of that batch: its segment, and its offset in it. */
   readonly batchSegment: number;
   readonly batchStart: number;
   /** The oldest existing segment. */
@@ -43,7 +43,7 @@ interface Copied {
 export interface Retirement {
   /** The first segment that must stay once the batch is durable. */
   readonly keepFrom: number;
-  /** Places of the copied entries, valid once the batch is written (and not before: the write may fail). */
+  /** The new positions of the copied entries. They are valid only once the batch is written, since the write may fail. */
   readonly copied: readonly Copied[];
 }
 
@@ -63,7 +63,7 @@ export function retire(groups: Iterable<GroupState>, plan: RetirementPlan): Reti
     if (isMovable) small.push(state);
     else keepFrom = Math.min(keepFrom, first);
   }
-  // Only groups that pin old segments are copied, oldest first, until the batch has taken its share.
+  // Only groups that pin old segments are copied, oldest first, until the batch's budget is used up.
   small.sort((a, b) => a.table.segment(a.table.base + 1) - b.table.segment(b.table.base + 1));
   let budgetBytes = GROUPS_PER_BATCH * plan.relocationBytes;
   for (const state of small) {

@@ -1,12 +1,12 @@
 /**
- * Reads a log that has lost records: finds every record that is whole, and the places of the others. Nothing on disk is changed.
+ * Reads a log that has lost records: finds every record that is whole, and the positions of the others. Nothing on disk is changed.
  *
  * `recovery.ts` accepts a log as a whole or not at all. Here each record counts by itself, by its own checksum. Two things still
  * depend on the batch: a last batch that was never reported durable was being written, and is not a loss; and where batches are
  * missing, the number of lost records is unknown.
  *
- * A damaged record ends where its own length says, when whole records follow there. The reader does not search for records: a
- * client's value may look like one.
+ * The length field of a damaged record is trusted if whole records follow at the position that it gives. The reader does not
+ * search for records: a client's value may look like one.
  */
 
 import { QuoinError } from '../base/errors.js';
@@ -60,11 +60,11 @@ export interface SalvageOptions {
 export class Salvage {
   readonly groups = new Map<number, SalvagedGroup>();
   readonly losses: Loss[] = [];
-  /** All damaged places, including the losses. */
+  /** All damaged regions, including the losses. */
   readonly places: DamagedPlace[] = [];
   readonly #options: SalvageOptions;
   readonly #end: KnownEnd | undefined;
-  /** Sequence of the next batch; 0: any. */
+  /** The expected sequence of the next batch; 0 accepts any. */
   #next = 0;
   #newestSegment = 0;
 
@@ -89,7 +89,7 @@ export class Salvage {
       );
   }
 
-  /** Does a file outside the log say how far it was durable? */
+  /** Whether a valid end note says how far the log was durable. */
   get hasEndNote(): boolean {
     return this.#end !== undefined;
   }
@@ -113,7 +113,7 @@ export class Salvage {
     };
     try {
       return found.map(({ index, term, segment, offset, payloadBytes }) => {
-        // The record may be damaged, but an empty payload is known anyway.
+        // The record may be damaged, but an empty payload does not have to be read.
         if (payloadBytes === 0) return { index, term, payload: NOTHING };
         const file = fileOf(segment);
         const bytes = file.readAt(offset, ENTRY_OVERHEAD_BYTES + payloadBytes);
@@ -180,7 +180,7 @@ export class Salvage {
       if (header !== undefined && end <= bytes.length) {
         if (this.#next !== 0 && header.sequence > this.#next)
           this.#lose(path, at, 0, UNKNOWN_RECORDS, `batches ${this.#next} to ${header.sequence - 1}`);
-        // An older segment, in a file that was put in another's place.
+        // An earlier sequence means that this file holds an older segment and has replaced the right one.
         const isOld = this.#next !== 0 && header.sequence < this.#next;
         if (!isOld) {
           if (this.#isTorn(segment, at, end, header.sequence)) return;
@@ -197,14 +197,14 @@ export class Salvage {
     }
   }
 
-  /** Was this batch being written when the node died? Then it is not a loss. */
+  /** Returns whether this batch was being written when the node died, in which case it is not a loss. */
   #isTorn({ bytes, isLast }: ScannedSegment, start: number, end: number, sequence: number): boolean {
     if (!isLast || this.#end === undefined || sequence <= this.#end.sequence) return false;
     if (batchEnd(bytes, start, end - start - BATCH_HEADER_BYTES) !== -1) return false;
     return this.#end.syncsLater || firstNonZero(bytes, end) === -1;
   }
 
-  /** Handles a place without the expected batch header. Returns the position of the next batch; undefined: there is none. */
+  /** Handles a position that lacks the expected batch header. Returns the position of the next batch, or undefined if there is none. */
   #withoutHeader(segment: ScannedSegment, at: number): number | undefined {
     const { path, bytes, salt, isLast } = segment;
     const sequence = this.#next;
@@ -257,7 +257,10 @@ export class Salvage {
     }
   }
 
-  /** Handles a record in which one byte has changed. An entry keeps its place among the others, although its payload cannot be read. */
+  /**
+   * Handles a record in which one byte has changed. An entry keeps its index and term in the log, although its payload cannot be
+   * read.
+   */
   #loseKnown(
     { path, number: segment }: ScannedSegment,
     offset: number,

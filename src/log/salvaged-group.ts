@@ -1,5 +1,5 @@
 /**
- * The remains of one group's log in files that have lost records, and how much of it is certain.
+ * The records of one group's log that were salvaged from damaged files, and how much of the log is certain.
  *
  * A lost record may have been anything: an entry that replaced others, the last entry, a vote. Some observations limit the
  * consequences:
@@ -15,7 +15,7 @@ import type { LogOutline, TermSpan } from '../protocol/raft/log-outline.js';
 /** Stands for an unknown number of lost records. */
 export const UNKNOWN_RECORDS = 2 ** 40;
 
-/** A damaged place in the log's files. */
+/** A damaged region in the log's files. */
 export interface DamagedPlace {
   readonly path: string;
   readonly offset: number;
@@ -24,7 +24,7 @@ export interface DamagedPlace {
   readonly held: string;
 }
 
-/** A damaged place where records were lost. */
+/** A damaged region in which records were lost. */
 export interface Loss extends DamagedPlace {
   /** The greatest possible number of lost records. */
   readonly records: number;
@@ -32,20 +32,20 @@ export interface Loss extends DamagedPlace {
   readonly entry?: { readonly group: number; readonly index: number } | undefined;
   /** The lost record was a term and a vote. */
   readonly isHardState?: boolean;
-  /** The group that has lost its entries or its vote here; undefined: unknown. */
+  /** The group that has lost its entries or its vote here; undefined if that is unknown. */
   explainedBy: number | undefined;
 }
 
-/** The place of an entry's record. */
+/** A salvaged entry and the position of its record. */
 export interface SalvagedEntry {
   readonly index: number;
   readonly term: number;
   readonly segment: number;
   readonly offset: number;
   readonly payloadBytes: number;
-  /** False: the record is damaged, and so is its payload, which was not empty. */
+  /** False if the record is damaged and had a non-empty payload. */
   readonly isReadable: boolean;
-  /** Does the damaged payload stand for a doubtful entry (`doubtful-entry.ts`)? */
+  /** Whether the damaged payload is the placeholder for a doubtful entry (`doubtful-entry.ts`). */
   readonly isDoubtful?: boolean;
 }
 
@@ -119,7 +119,7 @@ export class SalvagedGroup {
     if (isDoubtful === true) run.doubtful.add(index);
   }
 
-  /** Finds losses that were entries of this group. False: no new ones were found. */
+  /** Attributes to this group the losses that must have been its entries. Returns whether it found new ones. */
   explain(): boolean {
     let isNew = false;
     for (const { first, missing, lossesFrom, lossesTo } of this.#runs) {
@@ -142,7 +142,7 @@ export class SalvagedGroup {
     return explainedBy === this.number && isHardState !== true;
   }
 
-  /** Can the lost record have been an entry of this group? */
+  /** Returns whether the lost record may have been an entry of this group. */
   #mayBeEntryHere(loss: Loss): boolean {
     return loss.explainedBy === undefined || this.#wasEntryHere(loss);
   }
@@ -163,7 +163,7 @@ export class SalvagedGroup {
     this.markTerm = term;
   }
 
-  /** Has no vote or term been lost? */
+  /** Whether it is certain that no vote or term has been lost. */
   get isHardStateKnown(): boolean {
     return this.#losses
       .slice(this.#seenByHardState)
@@ -173,12 +173,12 @@ export class SalvagedGroup {
       );
   }
 
-  /** Can all remaining entries be read? */
+  /** Whether all remaining entries can be read. */
   get isReadable(): boolean {
     return this.lastUnreadable(Number.POSITIVE_INFINITY) === 0;
   }
 
-  /** The last entry up to `limit` whose record exists but cannot be read; 0: there is none. */
+  /** Returns the last index up to `limit` whose record exists but cannot be read, or 0 if there is none. */
   lastUnreadable(limit: number): number {
     let last = 0;
     for (const { first, areReadable } of this.#runs)
@@ -187,7 +187,7 @@ export class SalvagedGroup {
     return last;
   }
 
-  /** Is it certain that no record was lost after the last entry? */
+  /** Whether it is certain that no record was lost after the last entry. */
   get isEndKnown(): boolean {
     return this.lossesAtEnd.length === 0;
   }
@@ -233,8 +233,8 @@ export class SalvagedGroup {
   }
 
   /**
-   * All entries after `from`, each in its newest form, for a log that is never cut. Only one value can be proposed for an index,
-   * so an earlier record with the value is as good.
+   * Returns the newest record of each entry after `from`, for a log that is never truncated. Only one value can be proposed for
+   * an index, so an earlier record with the value can replace an unreadable later one.
    */
   heldAfter(from: number): SalvagedEntry[] {
     const held = new Map<number, SalvagedEntry>();
@@ -250,8 +250,8 @@ export class SalvagedGroup {
   }
 
   /**
-   * For a log whose entries are written again when they change: the entries whose latest record may be lost. Undefined: it may be
-   * any entry.
+   * For a log whose entries are rewritten when they change, returns the indexes whose latest record may be lost. Returns
+   * undefined if any entry may be affected.
    */
   doubtful(): ReadonlySet<number> | undefined {
     const lossesBefore = new Map<number, number>();
@@ -267,7 +267,7 @@ export class SalvagedGroup {
     return doubtful;
   }
 
-  /** The newest readable record of this entry, at any place. `leastTerm`: earlier terms down to this one are accepted too. */
+  /** Finds the newest readable record of this entry anywhere in the log. Earlier terms down to `leastTerm` are accepted too. */
   find(index: number, term: number, leastTerm = term): SalvagedEntry | undefined {
     for (const run of [...this.#runs].reverse()) {
       const found = run.terms[index - run.first];

@@ -53,8 +53,8 @@ export function laterBatch(
 }
 
 /**
- * The salt of a segment whose header is damaged: its batches show whether the stored checksum is right, or the checksum of the
- * present header.
+ * Recovers the salt of a segment whose header is damaged. It is either the stored checksum or the checksum computed over the
+ * header, whichever validates a batch.
  */
 export function saltOfDamaged(bytes: Buffer): number | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES) return undefined;

@@ -40,7 +40,7 @@ export class LogSegment {
     this.filled = filled;
   }
 
-  /** Creates the file with a durable header. Overwrites the remains of an interrupted creation under the same name. */
+  /** Creates the file with a durable header. Overwrites any file left by an interrupted creation under the same name. */
   static create(place: SegmentPlace, number: number, firstSequence: number): LogSegment {
     const { disk, directory } = place;
     const { segment, header } = LogSegment.#new(place, number, firstSequence);
@@ -53,7 +53,7 @@ export class LogSegment {
     return segment;
   }
 
-  /** `create` in the background: the event loop continues while the disk works. The callback comes once, and later. */
+  /** Like `create`, but without blocking the event loop. The callback is called once, asynchronously. */
   static createInBackground(
     place: SegmentPlace,
     number: number,
@@ -110,7 +110,7 @@ export class LogSegment {
     return (written) => this.file.writeInBackground(start, placed, written);
   }
 
-  /** Moves the tail behind a batch; returns the parts to write, zeros included. */
+  /** Advances the tail past a batch. Returns the parts to write, zeros included. */
   #place(parts: readonly Buffer[], fillBytes: number): readonly Buffer[] {
     for (const part of parts) this.tail += part.length;
     if (this.tail <= this.filled) return parts;

@@ -67,7 +67,7 @@ export class Segments {
     return segment;
   }
 
-  /** Creates the next segment, whose first batch has this sequence. The callback comes once, and later. */
+  /** Creates the next segment, whose first batch has this sequence. The callback is called once, asynchronously. */
   makeNext(firstSequence: number, made: (error: Error | undefined) => void): void {
     const { reach } = this.#options;
     LogSegment.createInBackground(this.#options, this.active.number + 1, firstSequence, (outcome) => {

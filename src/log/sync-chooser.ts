@@ -14,10 +14,10 @@
  * The rule: the first syncs alternate, then the cheaper kind is used; one sync in PROBE_INTERVAL uses the other kind, so that a
  * changed disk (or another program that has stopped using it) is noticed. Probes are spread out because a disturbance affects
  * several syncs in a row: sixteen consecutive probes kept nodes in the slower kind for thousands of syncs. Where blocking is far
- * too slow each probe is a hiccup, and probes become rare with the cube of its time; not rarer, because the first measurements of
- * a starting node may be arbitrary. Blocking must be below BLOCKING_LIMIT_MS and below ADVANTAGE of the other's time. Large
- * batches always go to the background and are not measured. After one, and after any sync that took LONG_MS, the disk may be busy
- * for seconds: syncs stay in the background until one was short.
+ * too slow each probe causes a latency spike, so the probe interval grows with the cube of the blocking time; it grows no faster
+ * because the first measurements of a starting node may be arbitrary. Blocking must be below BLOCKING_LIMIT_MS and below
+ * ADVANTAGE of the other's time. Large batches always go to the background and are not measured. After one, and after any sync
+ * that took LONG_MS, the disk may be busy for seconds: syncs stay in the background until one was short.
  */
 import { LIMITS } from '../base/limits.js';
 import type { SyncStrategy } from './types.js';
@@ -31,7 +31,7 @@ const PROBE_INTERVAL = 32;
 const BLOCKING_LIMIT_MS = 2;
 const ADVANTAGE = 0.8;
 const LONG_MS = 10;
-/** For the average of all syncs: weight of the newest, and the most that it may count, as a multiple of the average. */
+/** For the moving average of all syncs: the weight of the newest sample, and the cap on a sample as a multiple of the average. */
 const WEIGHT = 1 / 8;
 const OUTLIER = 4;
 

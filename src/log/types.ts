@@ -1,6 +1,6 @@
 /**
  * The contract of the write-ahead log: one per node for all replica groups, so that one sync covers every group's
- * batch of a turn (group commit).
+ * batch of a loop iteration (group commit).
  */
 import type { HardState, LogEntry, LogReader } from '../protocol/log-core.js';
 
@@ -15,15 +15,16 @@ export interface RecoveredGroup {
 
 export interface GroupLog extends LogReader {
   readonly recovered: RecoveredGroup;
-  /** Payload of the entries after this index. */
+  /** Returns the total payload size of the entries after this index. */
   payloadBytesAfter(index: number): number;
   /** The index up to which no reader, here or on other nodes, is expected to need entries. Large entries after it stay in memory. */
   readIndex: (() => number) | undefined;
 }
 
 /**
- * When a commit is answered. `always`: when its batch is synced. Otherwise when the batch is written; the log is then synced
- * every `LIMITS.logSyncIntervalMs` (`interval`), or when the system does it and where the node needs it (`never`).
+ * When a commit is acknowledged. With `always`, once its batch is synced. Otherwise once the batch is written; the log is then
+ * synced every `LIMITS.logSyncIntervalMs` (`interval`), or only when the operating system flushes it or the node requires a sync
+ * (`never`).
  */
 export type SyncMode = 'always' | 'interval' | 'never';
 
@@ -57,15 +58,18 @@ export interface WriteAheadLog {
   resetTo(group: number, index: number, term: number): void;
   /** Entries up to and including `index` are no longer needed; segments that no group needs are deleted. */
   compact(group: number, index: number): void;
-  /** The index before the last entries up to `index`, limited to this number of entries and bytes of payload. */
+  /**
+   * Returns the index just before the longest run of entries that ends at `index` and fits within `maxEntries` and `maxBytes` of
+   * payload.
+   */
   startOfLast(group: number, index: number, maxEntries: number, maxBytes: number): number;
-  /** Entries up to and including `index` will hardly be read again, so they need not stay in memory. */
+  /** Entries up to and including `index` are unlikely to be read again, so they need not stay in memory. */
   uncache(group: number, index: number): void;
   /** Removes all data of a group that has left this node. */
   removeGroup(group: number): void;
   /**
-   * Calls back, in a later turn of the event loop, when a large entry may be appended (`large-turns.ts`). The caller may leave
-   * its turn unused. Never calls back after the log has failed or was closed.
+   * Calls back, in a later loop iteration, when a large entry may be appended (`large-turns.ts`). The caller need not append one.
+   * Never calls back after the log has failed or was closed.
    */
   awaitTurn(begin: () => void): void;
   /**
@@ -77,11 +81,11 @@ export interface WriteAheadLog {
    * sync: hard states, resets, removals, and the caller's own demand (`demandSync`).
    */
   commit(onDurable: (error: Error | undefined) => void): void;
-  /** Are commits answered before they are synced? */
+  /** Whether commits are acknowledged before they are synced. */
   readonly syncsLater: boolean;
   /** Makes the next commit wait until everything up to it is durable. */
   demandSync(): void;
-  /** Makes all answered commits durable before it returns, which may take long. */
+  /** Makes all acknowledged commits durable before it returns, which may take long. */
   syncNow(): void;
   /** Set once a write or sync has failed. */
   readonly failure: Error | undefined;

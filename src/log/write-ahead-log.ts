@@ -12,15 +12,15 @@
  * - after a failed write or sync nothing more is written and nothing is reported durable (fsyncgate);
  * - when a segment with batches is missing, the next start notices it (`reach.ts`), and so it does for a batch that was reported
  *   durable (`end-note.ts`);
- * - a segment is deleted only when no group needs anything in it, and that has become durable: small remains (hard states, marks,
- *   the whole log of a group with little in it) are copied into the newest segment first.
+ * - a segment is deleted only when no group needs anything in it, and that has become durable: small records still needed (hard
+ *   states, marks, the whole log of a group with little in it) are copied into the newest segment first.
  *
  * Work that may take long on a busy disk happens in the background: creating and deleting segments, and writing batches with
  * large payloads.
  *
- * A blocking sync begins when the caller has returned: the messages that it sends to its peers in this turn leave first, and
- * their disks work at the same time as this one (Ongaro's thesis, 10.2.1). It does not wait for the next turn of the event loop:
- * new input would then delay the sync, and so would answers to peers.
+ * A blocking sync begins when the caller has returned: the messages that it sends to its peers in this loop iteration leave
+ * first, and their disks work at the same time as this one (Ongaro's thesis, 10.2.1). It does not wait for the next loop
+ * iteration: new input would then delay the sync, and so would responses to peers.
  *
  * Zero-filling: a segment grows by 256 KiB of zeros at a time, so that most syncs write data only and no metadata. Measured with
  * 8 KiB batches on ext4: 0.13 ms a sync with it, 0.26 ms without; larger steps gained nothing.
@@ -46,7 +46,7 @@ import { SyncChooser } from './sync-chooser.js';
 import type { GroupLog, LogStatistics, SyncMode, SyncStrategy, WriteAheadLog } from './types.js';
 
 export interface LogOptions {
-  /** When commits are answered; default: `always`. */
+  /** When commits are acknowledged; default: `always`. */
   readonly sync?: SyncMode;
   /** How a sync runs; 'auto' (the default) measures both ways. */
   readonly syncStrategy?: 'auto' | SyncStrategy;
@@ -96,12 +96,12 @@ class SegmentedLog implements WriteAheadLog {
   readonly #segments: Segments;
   readonly #endNote: EndNote | undefined;
   readonly #largeTurns: LargeTurns;
-  /** Present when commits are answered before they are synced. */
+  /** Set if commits are acknowledged before they are synced. */
   readonly #later: LaterSync | undefined;
-  /** The batch being gathered has a record that must be synced before its commit is answered. */
+  /** The batch being gathered has a record that must be synced before its commit is acknowledged. */
   #demandsSync = false;
 
-  /** The batch being gathered: its sequence and its future place. */
+  /** The sequence of the batch being gathered, and the position where it will be written. */
   #sequence: number;
   #batchSegment = 0;
   #batchStart = 0;
@@ -372,7 +372,7 @@ class SegmentedLog implements WriteAheadLog {
     return { segment: number, offset: tail };
   }
 
-  /** Fixes the place of the batch being gathered, so that entries know their position from the start. */
+  /** Determines the position of the batch being gathered, so that entries know their position from the start. */
   #locate(): void {
     const { active } = this.#segments;
     const isFull = active.tail >= this.#segmentBytes;
@@ -381,7 +381,8 @@ class SegmentedLog implements WriteAheadLog {
   }
 
   #start(): void {
-    // Where a commit is answered as soon as it is written, the answer must not come within the call.
+    // If commits are acknowledged as soon as they are written, the flush is deferred so that the callback does not run within
+    // `commit`.
     if (
       this.#later === undefined &&
       !this.#writer.isEmpty &&
@@ -509,7 +510,7 @@ class SegmentedLog implements WriteAheadLog {
     else this.#answerLater(this.#later, demandsSync, callbacks);
   }
 
-  /** The last batch is written; the next one may follow before a sync. */
+  /** Hands the commits of the batch just written to `later`. The next batch may be written before a sync. */
   #answerLater(later: LaterSync, demandsSync: boolean, callbacks: OnDurable[]): void {
     const deleteBelow = this.#deleteBelow;
     this.#bytesUnderWay = 0;
@@ -572,7 +573,7 @@ class SegmentedLog implements WriteAheadLog {
     if (this.#failure !== undefined) this.#writer.begin();
   }
 
-  /** Copies small remains of old segments into the batch that is about to be written. */
+  /** Copies the small records that are still needed from old segments into the batch that is about to be written. */
   #planRetirement(): Retirement | undefined {
     this.#retirementDue = false;
     const { oldest } = this.#segments;

@@ -1,6 +1,7 @@
 /**
- * The place in a page where a search has ended, from which a search for a later key can go on. Pushes to a list, new entries of a stream
- * and sorted batches all search behind the key before them, and would otherwise read their pages from the start each time.
+ * The position in a page where a search ended, from which a search for a later key can resume. Pushes to a list, new entries of a
+ * stream and sorted batches each search for a key after the previous one, and would otherwise read their pages from the start
+ * each time.
  *
  * Invariant: the entry before the bookmark has the first `sharedBefore` bytes of `#prefix`, and sorts before `#prefix`.
  */
@@ -18,7 +19,7 @@ export class Bookmark {
   /** The first bytes of the key that was sought: those that it shares with the entry before, and one more. */
   readonly #prefix = new Uint8Array(MAX_PREFIX_BYTES);
 
-  /** `key` sorts behind the entry at `before`, and shares `sharedBefore` bytes with it. */
+  /** Moves the bookmark. `key` sorts after the entry at `before`, and shares `sharedBefore` bytes with it. */
   set(key: Buffer, sharedBefore: number, before: number, at: number, index: number): void {
     if (sharedBefore >= MAX_PREFIX_BYTES) return;
     // A watchdog may interrupt a search, so the bookmark is valid only once it is complete.
@@ -37,7 +38,7 @@ export class Bookmark {
     return true;
   }
 
-  /** Returns the bytes that a key shares with the entry before the bookmark, or -1 unless the key certainly sorts behind that entry. */
+  /** Returns how many bytes `key` shares with the entry before the bookmark, or -1 unless the key certainly sorts after that entry. */
   match(key: Buffer): number {
     if (this.at === 0) return -1;
     const prefix = this.#prefix;

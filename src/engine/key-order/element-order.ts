@@ -1,8 +1,9 @@
 /**
- * The order of the elements of collections, whose keys begin with their slot. The nth element is found as fast as one with a known key.
+ * The order of the elements of collections, whose keys begin with their slot. The nth element is found as fast as one with a
+ * known key.
  *
- * Commands of the log depend on this order, so it is always known: one that is missing or damaged is built at once, however many keys
- * there are. Where it is in memory alone, it is built when the node starts.
+ * Commands of the log depend on this order, so it must always be available: a missing or damaged order is rebuilt synchronously,
+ * however many keys there are. An order that is kept only in memory is built when the node starts.
  *
  * Invariant: the order has exactly the keys of its engine.
  */
@@ -65,13 +66,13 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
       this.attempt(() => this.tree.removeRange({ from: slotPrefix(slot), to: slotPrefix(slot + 1) }));
   }
 
-  /** Puts some thousand more keys in order. Returns whether there are others. */
+  /** Adds a few thousand more keys to the tree. Returns whether more remain. */
   advance(): boolean {
     this.buildOn();
     return !this.isBuilt;
   }
 
-  /** To be called before each use. */
+  /** Brings the tree up to date: adds pending keys and finishes building it. Must be called before each use. */
   #finish(): void {
     this.#flush();
     while (this.advance());
@@ -94,7 +95,7 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
     for (;;) {
       this.#finish();
       if (this.attempt(() => this.tree.walk(rest, isReverse, visit))) return true;
-      // The tree was lost. The walk goes on behind the last key in a new one.
+      // The tree was lost. The walk resumes after the last visited key in a rebuilt tree.
       if (last !== undefined) rest = rangeBefore(range, last, !isReverse);
     }
   }

@@ -1,6 +1,7 @@
 /**
- * The keys of an engine in the order of their bytes: a second index, in a tree whose pages are records of another engine. It follows from
- * the keys, so it is never sent to other nodes. When it is missing or damaged, the next reads build it again, each of them a part.
+ * The keys of an engine in the order of their bytes: a second index, in a tree whose pages are records of another engine. It is
+ * derived from the keys, so it is never sent to other nodes. When it is missing or damaged, subsequent reads rebuild it
+ * incrementally.
  *
  * Invariant: a complete tree has every key of the engine. It may have others, so readers look each key up.
  */
@@ -17,10 +18,10 @@ const ADDED_KEYS = 2000;
 export class KeyOrder implements OrderedKeys {
   readonly #engine: Engine;
   protected readonly tree: KeyTree;
-  /** The tree has the keys of all tokens before this one. 0: it has not been begun, and changes need not be noted. */
+  /** The tree has the keys of all tokens below this one. 0 means that building has not begun, so changes need not be tracked. */
   #builtTo = 0;
 
-  /** `pages`: an engine for the tree alone. */
+  /** `pages` is an engine used only for the tree's pages. */
   constructor(engine: Engine, pages: Engine, cache = new PageCache()) {
     this.#engine = engine;
     this.tree = new KeyTree(pages, cache);
@@ -28,7 +29,7 @@ export class KeyOrder implements OrderedKeys {
     else if (engine.keyCount() === 0 && engine.damage.size === 0) this.clear();
   }
 
-  /** The engine has a new key. */
+  /** Called when the engine gets a new key. */
   add(key: Buffer): void {
     if (this.isBegun) this.attempt(() => this.tree.add(key));
   }
@@ -47,20 +48,20 @@ export class KeyOrder implements OrderedKeys {
     }
   }
 
-  /** The engine has no keys any more. */
+  /** Called when all keys of the engine have been removed. */
   clear(): void {
     this.tree.begin();
     this.tree.complete();
     this.#builtTo = TOKEN_END;
   }
 
-  /** The engine has cleared a slot that had keys. */
+  /** Called when the engine has cleared a slot that had keys. */
   clearedSlot(slot: number): void {
     if (this.#engine.keyCount() === 0) this.clear();
     else this.clearOne(slot);
   }
 
-  /** Forgets the keys of one slot of many. */
+  /** Removes the keys of one slot while other slots still have keys. By default this rebuilds the whole tree. */
   protected clearOne(_slot: number): void {
     this.startAgain();
   }
@@ -70,12 +71,12 @@ export class KeyOrder implements OrderedKeys {
     return this.isBuilt && this.attempt(() => this.tree.walk(range, isReverse, visitor));
   }
 
-  /** Has the tree all keys? */
+  /** Whether the tree has all keys. */
   protected get isBuilt(): boolean {
     return this.#builtTo >= TOKEN_END;
   }
 
-  /** Has the tree been begun? */
+  /** Whether building the tree has begun. */
   protected get isBegun(): boolean {
     return this.#builtTo > 0;
   }
@@ -84,7 +85,7 @@ export class KeyOrder implements OrderedKeys {
     if (!this.isBuilt) this.attempt(() => this.#build());
   }
 
-  /** False: a page of the tree is lost, and with it the tree. */
+  /** Runs `use`. If a page turns out to be lost, discards the tree and returns false. */
   protected attempt(use: () => void): boolean {
     try {
       use();

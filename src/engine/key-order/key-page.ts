@@ -1,13 +1,14 @@
 /**
- * One page of a key tree: sorted keys, each of them as what differs from the key before it, so that long keys with a common beginning
- * take little room. A page is searched and changed in the form in which it is stored, so loading and storing it cost one copy each.
+ * One page of a key tree: sorted keys with prefix compression, so that long keys with a common prefix take little space. A page
+ * is searched and changed in the form in which it is stored, so loading and storing it cost one copy each.
  *
  *   entry = shared varint, length varint, bytes, child varint
  *
- * `shared`: number of bytes that the key has in common with the key before it, the greatest possible. The key goes on with `bytes`.
- * `child`: number of the page with the keys from this one on; 0 in leaves.
+ * `shared`: number of bytes that the key has in common with the key before it, the greatest possible. `bytes` is the rest of the
+ * key. `child`: number of the page with the keys from this one on; 0 in leaves.
  *
- * The search uses what sorted keys have in common: an entry that shares more with the key before it than the sought key does comes before
+ * The search uses what sorted keys have in common: an entry that shares more with the key before it than the sought key does
+ * comes before
  * the sought key too, and one that shares less comes after it. Only the others are compared.
  */
 import { varintBytes, writeVarint } from '../../base/bytes.js';
@@ -24,7 +25,7 @@ const BOOKMARK_DISTANCE = 8;
 const LIST_FACTOR = 4;
 const NO_KEY = Buffer.alloc(0);
 
-/** Where a key is in a page, or belongs. It is valid until the page changes. */
+/** The position at which a key is in a page, or would be inserted. It is valid until the page changes. */
 export interface Place {
   readonly isFound: boolean;
   /** Number of entries before the key. */
@@ -68,7 +69,7 @@ export class KeyPage {
   /** Number of entries. */
   count = 0;
   sizeBytes: number;
-  /** For the tree: the number of keys below each child. Every change of the page resets it. */
+  /** Cache, maintained by the tree, of the number of keys below each child. Every change of the page resets it. */
   childCounts: number[] | undefined;
   #bytes: Buffer;
   readonly #bookmark = new Bookmark();
@@ -208,7 +209,7 @@ export class KeyPage {
     const entryBytes = varintBytes(sharedBefore) + varintBytes(length) + length + varintBytes(child);
     if (at === this.sizeBytes) this.#resize(at, at, entryBytes);
     else {
-      // The next entry loses the bytes that it shares with the new key alone.
+      // The next entry drops the bytes that it shares with the new key but did not share with its old predecessor.
       const lostBytes = sharedAfter - readVarint(this.#bytes, at);
       const nextLength = readVarint(this.#bytes, position) - lostBytes;
       this.#resize(at, position + lostBytes, entryBytes + varintBytes(sharedAfter) + varintBytes(nextLength));
@@ -242,7 +243,7 @@ export class KeyPage {
       this.#resize(at, next, 0);
       return;
     }
-    // The next entry gets the bytes that it has shared with removed keys alone.
+    // The next entry must now store the bytes that it shared only with the removed keys.
     const gainedBytes = nextShared - sharedBefore;
     const length = readVarint(this.#bytes, position) + gainedBytes;
     this.#resize(at, position, varintBytes(sharedBefore) + varintBytes(length) + gainedBytes);

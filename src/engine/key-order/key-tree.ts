@@ -1,11 +1,13 @@
 /**
- * A B+ tree of keys in the order of their bytes. Its pages are records of an engine, so they are as durable as all that the engine has, and
- * change with its checkpoints. Between two checkpoints they are changed in a cache (`page-cache.ts`).
+ * A B+ tree of keys in the order of their bytes. Its pages are records of an engine, so they are as durable as the engine's other
+ * records, and change with its checkpoints. Between two checkpoints they are changed in a cache (`page-cache.ts`).
  *
- * An inner page has an entry for each of its children: the first key that may be there. The first entry has the empty key, because its child
+ * An inner page has an entry for each of its children: the first key that may be there. The first entry has the empty key,
+ * because its child
  * has all that comes before the second one. Pages that are not needed any more are removed, but the root stays where it is.
  *
- * From the first question about a rank on, the number of keys below each page is kept in memory, so that the nth key is found as fast as any
+ * After the first rank query, the number of keys below each page is kept in memory, so that the nth key is found as
+ * fast as any
  * other.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
@@ -18,14 +20,14 @@ import { type PageCache, TreePages } from './page-cache.js';
 /** A larger page is split, unless it has few entries. */
 const MAX_PAGE_BYTES = 1024;
 const MIN_SPLIT_ENTRIES = 4;
-/** A smaller page is joined with the next one when that leaves half of a page free. */
+/** A smaller page is merged with the next one if the result fills at most half a page. */
 const MIN_PAGE_BYTES = MAX_PAGE_BYTES / 8;
-/** The number of the next new page. Absent while the tree is incomplete. */
+/** The record that stores the number of the next new page. It is absent while the tree is incomplete. */
 const HEAD = 0;
 const ROOT = 1;
 const NOTHING = Buffer.alloc(0);
 
-/** A page on the way to a key, and the key's place in it. */
+/** A page on the path to a key, and the key's position in it. */
 interface Step {
   readonly page: KeyPage;
   readonly place: Place;
@@ -36,7 +38,7 @@ export class KeyTree {
   readonly #pages: TreePages;
   #nextNumber = ROOT + 1;
   #isComplete = false;
-  /** Number of keys in each page, or below it. Undefined: no rank was asked for. */
+  /** Number of keys in or below each page. Undefined until the first rank query. */
   #counts: Map<number, number> | undefined;
 
   constructor(pages: Engine, cache: PageCache) {
@@ -48,7 +50,7 @@ export class KeyTree {
     this.#isComplete = true;
   }
 
-  /** False: the tree was not built to its end. */
+  /** Whether the tree has been built completely. */
   get isComplete(): boolean {
     return this.#isComplete;
   }
@@ -75,7 +77,7 @@ export class KeyTree {
     }
   }
 
-  /** Harmless when the key is there already. */
+  /** Adds a key. Does nothing if it already exists. */
   add(key: Buffer): void {
     this.#cache.trim();
     const path = this.#pathTo(key);
@@ -84,7 +86,7 @@ export class KeyTree {
     this.#insert(path, key, 0);
   }
 
-  /** Harmless when there is no such key. */
+  /** Removes a key. Does nothing if it does not exist. */
   remove(key: Buffer): void {
     this.#cache.trim();
     const path = this.#pathTo(key);
@@ -111,7 +113,7 @@ export class KeyTree {
     return page.childCounts;
   }
 
-  /** Saves a page that has got or lost entries of other pages. Its children have been counted. */
+  /** Saves a page that has gained or lost entries, and updates its key count. Its children must already be counted. */
   #saveCounted(page: KeyPage): void {
     this.#pages.save(page);
     this.#counts?.set(page.number, page.isLeaf ? page.count : sum(this.#countChildren(page), page.count));
@@ -138,7 +140,7 @@ export class KeyTree {
     return this.#counts.get(ROOT)!;
   }
 
-  /** Number of keys before this one, which need not be there. */
+  /** Returns the number of keys before `key`, which need not exist. */
   rankOf(key: Buffer): number {
     let rank = 0;
     if (this.keyCount === 0) return rank;
@@ -151,7 +153,7 @@ export class KeyTree {
     }
   }
 
-  /** The key that has this number of others before it. */
+  /** Returns the key with this zero-based rank. */
   keyAt(rank: number): Buffer | undefined {
     if (rank < 0 || rank >= this.keyCount) return undefined;
     let left = rank;
@@ -165,7 +167,7 @@ export class KeyTree {
     return page.keyAt(left);
   }
 
-  /** Removes all keys of a range. Pages that have no others go as a whole. */
+  /** Removes all keys in a range, and the pages that become empty. */
   removeRange(range: KeyRange): void {
     this.#cache.trim();
     const root = this.#pages.read(ROOT);
@@ -239,7 +241,7 @@ export class KeyTree {
     const isLast = place.index === page.count;
     page.insert(place, key, child);
     if (page.sizeBytes <= MAX_PAGE_BYTES || page.count < MIN_SPLIT_ENTRIES) this.#pages.save(page);
-    // Keys that come in their order leave full pages behind.
+    // An append splits off only the last entry, so that keys inserted in ascending order leave full pages.
     else this.#split(path, page, isLast ? page.count - 1 : page.count >>> 1);
   }
 

@@ -11,7 +11,7 @@ import { hash32 } from '../../base/slots.js';
 import type { Engine } from '../types.js';
 import { KeyPage } from './key-page.js';
 
-/** One eviction frees this share of the limit, so that evictions are rare and reads find capacity. */
+/** One eviction frees this fraction of the limit, so that evictions are rare and reads, which cannot evict, find free space. */
 const EVICTED_SHARE = 1 / 16;
 const PAGE_KEY_BYTES = 6;
 
@@ -119,7 +119,7 @@ export class TreePages {
     this.#engine.clear();
   }
 
-  /** Frees this much memory, or all. */
+  /** Evicts pages until `bytes` are freed or none is left. */
   evict(bytes: number): void {
     const wantedBytes = this.memoryBytes - bytes;
     // The loop also visits the entries that it moves to the end.
@@ -136,13 +136,13 @@ export class TreePages {
     }
   }
 
-  /** Reads from the engine, past the cache. */
+  /** Reads from the engine, bypassing the cache. */
   readRecord(number: number): Buffer | undefined {
     const key = toPageKey(number);
     return this.#engine.get(hash32(key) * 4, key)?.value;
   }
 
-  /** Writes to the engine, past the cache. */
+  /** Writes to the engine, bypassing the cache. */
   writeRecord(number: number, bytes: Buffer): void {
     const key = toPageKey(number);
     this.#engine.put(hash32(key) * 4, key, bytes, 1, 0);

@@ -4,8 +4,8 @@
  *
  * Layout of the first two pages (LMDB data version 2, 64-bit, in the machine's byte order): 24 bytes of page header, then magic
  * (u32), version (u32), map address (u64), map size (u64), two tree records of 48 bytes (see `pages.ts`) of which the first
- * begins with the page size (u32, at 48), last page (u64, at 144), transaction (u64, at 152). The page of the newer transaction
- * counts.
+ * begins with the page size (u32, at 48), last page (u64, at 144), transaction (u64, at 152). Of these two meta pages, the one
+ * with the newer transaction is current.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { Disk, DiskFile } from '../../env/env.js';
@@ -29,13 +29,16 @@ export function dataFilePath(directory: string): string {
   return `${directory}/data.mdb`;
 }
 
-/** The data file as described by its newest head. */
+/** The data file as one of its meta pages describes it. */
 export interface Head extends DataFile {
   /** The records of the free list and of the list of tables. */
   readonly trees: Buffer;
 }
 
-/** Throws unless this is a data file of LMDB. Undefined when it is empty: LMDB then creates a new one. */
+/**
+ * Returns the newest meta page, or undefined if the file is empty, in which case LMDB creates a new one. Throws unless the file
+ * is an LMDB data file.
+ */
 export function readHead(file: DiskFile): Head | undefined {
   const { path } = file;
   const sizeBytes = file.sizeBytes();
@@ -63,7 +66,7 @@ export function readHead(file: DiskFile): Head | undefined {
   return { file, pageBytes, pages, transaction, trees: newest.subarray(PAGE_SIZE_AT, LAST_PAGE_AT) };
 }
 
-/** The valid heads of a damaged file, the newest first. */
+/** Returns the valid meta pages of a damaged file, newest first. */
 export function headsOf(file: DiskFile): Head[] {
   const sizeBytes = file.sizeBytes();
   const sizes = [file.readAt(PAGE_SIZE_AT, 4), file.readAt(4096 + PAGE_SIZE_AT, 4)];
@@ -119,7 +122,10 @@ export function lacksRoom(disk: Disk, directory: string, furtherBytes = 0): bool
   }
 }
 
-/** Was the data file too large for a commit although the system would allow a far larger one? Then LMDB has used a damaged page number. */
+/**
+ * Returns whether a commit failed with EFBIG although the system allows far larger files. That means LMDB has used a damaged page
+ * number.
+ */
 export function leadsTooFar(cause: unknown, disk: Disk, directory: string): boolean {
   return systemErrorOf(cause)?.name === 'EFBIG' && !lacksRoom(disk, directory, FAR_BYTES);
 }

@@ -18,7 +18,7 @@ export function readNote(disk: Disk, directory: string, name: string): Buffer | 
   }
 }
 
-/** One text for each damage. */
+/** Returns one description for each damaged part of the store. */
 export function findDamage(disk: Disk, directory: string): string[] {
   const path = dataFilePath(directory);
   if (!disk.exists(path)) return [];

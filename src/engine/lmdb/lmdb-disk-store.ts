@@ -2,7 +2,7 @@
  * The disk store on LMDB: one environment for all buckets of a node, a named database for each table, one for notes.
  *
  * A commit is one LMDB transaction and one sync. LMDB's writer thread begins and ends the transaction, which stays open over
- * several turns of the event loop while its writes are fed to it in slices, so that a large checkpoint never blocks the loop for
+ * several event loop iterations while its writes are fed to it in slices, so that a large checkpoint never blocks the loop for
  * long. It is a child transaction: when a source of writes throws half-way, all of it is undone. `overlappingSync` is off: the
  * promise settles after the data pages are synced and the meta page that refers to them is written through. (With it on, LMDB
  * reports commits that a power failure may take back.)
@@ -11,7 +11,7 @@
  * - no other write transaction is begun while a commit is in flight: it would end the commit's in the middle;
  * - a database created by a commit is used only once the commit is durable;
  * - after a failed commit the store is failed for good (fsyncgate); reads continue and show the last commit. A commit that the
- *   disk refuses for lack of space or permissions has changed nothing, and can be repeated.
+ *   disk rejects for lack of space or permissions has changed nothing, and can be retried.
  *
  * Checksums protect records and notes; pages of the trees are checked before LMDB reads them (`page-guard.ts`).
  */
@@ -33,7 +33,7 @@ import { PageSearch } from './page-search.js';
 /** Raw bytes as keys and values. */
 const BINARY = { encoding: 'binary', keyEncoding: 'binary' } as const;
 export const NOTES = 'notes';
-/** A second copy of every note, on other pages: a group without its note would need a new state. */
+/** A second copy of every note, on other pages: a group that lost its note would need a full snapshot. */
 export const NOTE_COPIES_TABLE = 'stores/notes';
 /** The note with the names of all tables, as JSON: no checksum protects the names in LMDB's own list. */
 export const TABLES_NOTE = 'stores/tables';
@@ -273,7 +273,7 @@ export class LmdbDiskStore implements DiskStore {
             ? undefined
             : encodeRecord(write, write.value, large.for(write.key.length + write.value.length));
         const sizeBytes = key.length + (record?.length ?? 0);
-        // LMDB copies a large record to its own memory, which takes a turn of the event loop.
+        // LMDB copies a large record to its own memory, which is enough work for a whole event loop iteration.
         if (sizeBytes >= SLICE_BYTES) await slices.pause();
         guard?.beforeWrite(databaseName, key);
         this.#search.requireHeaders(databaseName, key, record === undefined);
@@ -324,7 +324,7 @@ export class LmdbDiskStore implements DiskStore {
     }
   }
 
-  /** Is there space for a small commit? */
+  /** Returns whether the disk has space for a small commit. */
   hasRoom(): boolean {
     return !lacksRoom(this.#disk, this.#directory);
   }
@@ -359,7 +359,7 @@ export class LmdbDiskStore implements DiskStore {
 class LargeRecordBuffer {
   #buffer: Buffer | undefined;
 
-  /** Undefined for small records. */
+  /** Returns a buffer for a record of this size, or undefined for a small record. */
   for(dataBytes: number): Buffer | undefined {
     if (dataBytes < SLICE_BYTES) return undefined;
     const sizeBytes = MAX_HEAD_BYTES + dataBytes;

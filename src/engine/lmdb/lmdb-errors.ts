@@ -19,7 +19,7 @@ const MEANINGS: ReadonlyMap<number, readonly [ErrorCode, string]> = new Map([
   [5, ['SYNC_FAILED', 'the disk failed to read or write']],
 ]);
 
-/** Turns a caught error into one of the registry. `otherwise` is its code when the number has no known meaning. */
+/** Converts a caught error to a `QuoinError`. `otherwise` is the code to use if the error number has no known meaning. */
 export function lmdbError(error: unknown, doing: string, otherwise: ErrorCode): QuoinError {
   if (error instanceof QuoinError) return error;
   const code = error instanceof Error && 'code' in error ? error.code : undefined;

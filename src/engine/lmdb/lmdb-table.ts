@@ -75,7 +75,10 @@ export class LmdbTable extends StoredTable {
     }
   }
 
-  /** Reads only the heads: a walk over whole records copies each, and some hundred megabytes would block the event loop. */
+  /**
+   * Reads only the record headers: a walk over whole records copies each one, and a few hundred megabytes would block the event
+   * loop.
+   */
   protected override walkHeads(start: Buffer, end: Buffer | undefined, visit: HeadVisitor): void {
     const { database } = this;
     if (database === undefined) return;

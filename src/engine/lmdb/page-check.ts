@@ -91,8 +91,8 @@ export function databaseTrees(from: DataFile, trees: Buffer, names = new Set<str
 }
 
 /**
- * Throws CHECKPOINT_DAMAGED, naming the page, unless the trees are whole. `trees` are the records of the free list and of the
- * list of tables, one after the other, from the newest head of the file. Returns false when leaves were not checked.
+ * Throws CHECKPOINT_DAMAGED, naming the page, unless the trees are intact. `trees` are the records of the free list and of the
+ * list of tables, one after the other, from the newest meta page of the file. Returns false when leaves were not checked.
  */
 export function checkTrees(from: DataFile, trees: Buffer): boolean {
   return reportingDamage(from, () => {

@@ -14,7 +14,7 @@ import { checkLength, dataFilePath, type Head, readHead } from './data-file.js';
 import { checkTrees, databaseTrees, reportingDamage } from './page-check.js';
 import { checkPage, readPage, type Tree, TreePage } from './pages.js';
 
-/** Time that the background work takes in one turn, and its pause between turns. */
+/** How long each slice of background work runs, and the pause between slices. */
 const WORK_MS = 2;
 const REST_MS = 10;
 /** Leaves checked between two readings of the clock. */
@@ -71,7 +71,7 @@ export class PageGuard {
     if (!this.isDone) this.#guarded(() => this.#takeNewest());
   }
 
-  /** False when there is no newer head. */
+  /** Switches to the newest meta page. Returns false if there is no newer one. */
   #takeNewest(): boolean {
     const head = readHead(this.#file);
     if (head === undefined || head.trees.equals(this.#from.trees)) return false;
@@ -91,7 +91,7 @@ export class PageGuard {
 
   /**
    * To be called before a scan that begins at this key, and again before it leaves an entry whose token is not below the returned
-   * one. `times`: how often this scan has called before.
+   * one. `times` is the number of earlier calls by this scan.
    */
   beforeScan(database: string, key: Buffer, times: number): number {
     if (this.isDone) return Number.POSITIVE_INFINITY;
@@ -99,7 +99,7 @@ export class PageGuard {
     return end === undefined ? Number.POSITIVE_INFINITY : tokenOfDiskKey(end);
   }
 
-  /** To be called before a whole database is removed at once. `pause` lets the event loop turn. */
+  /** To be called before a whole database is removed at once. `pause` yields to the event loop. */
   async beforeClear(database: string, pause: () => Promise<void>): Promise<void> {
     for (const _step of this.#leavesOf(database)) await pause();
   }

@@ -2,9 +2,9 @@
  * Checks pages of an open store directly in the file, because LMDB trusts them.
  *
  * - A damaged page silently hides keys. So for a key that LMDB has not found every page on the way is verified, and so are the
- *   keys next to the place where the key would be: the tokens in a bucket follow from the keys. These keys must also be in the
- *   range that the parent pages give, because the page may belong to another table.
- * - LMDB writes a changed page to another place, and frees the old one by the number that is written on it. A damaged number may
+ *   keys next to the position where the key would be, which is possible because a bucket's tokens are derived from its keys.
+ *   These keys must also be in the range that the parent pages give, because the page may belong to another table.
+ * - LMDB writes a changed page to another location, and frees the old one by the number that is written on it. A damaged number may
  *   be that of a page in use, which would then be overwritten. So headers are checked before a write.
  *
  * Pages written by the last reported commit are not overwritten by the next one.
@@ -35,7 +35,7 @@ export class PageSearch {
   readonly #disk: Disk;
   readonly #directory: string;
   #file: DiskFile | undefined;
-  /** The head of the last commit; undefined: not read since. */
+  /** The meta page of the last commit, or undefined if it has not been read since that commit. */
   #head: Head | undefined;
   #trees: ReadonlyMap<string, Tree> = new Map();
   readonly #branches = new Map<number, TreePage>();
@@ -57,8 +57,8 @@ export class PageSearch {
   }
 
   /**
-   * Throws CHECKPOINT_DAMAGED when the key is there after all, or when damage makes that unclear. `places`: of the keys in the
-   * database.
+   * Throws CHECKPOINT_DAMAGED if the key exists after all, or if damage makes that uncertain. `places` maps the database's keys
+   * to their tokens.
    */
   requireAbsent(database: string, storedKey: Buffer, places: KeyPlaces): void {
     this.#reporting(() => this.#requireAbsent(database, storedKey, places));
@@ -143,7 +143,8 @@ export class PageSearch {
     for (let level = 1; ; level++) {
       const isLeaf = level === tree.depth;
       if (number < 2 || number >= head.pages) throw new Damage(`${database} refers to page ${number}`);
-      // A branch that is damaged after it was kept misleads LMDB alone, and this search then finds the hidden key.
+      // Cached branches are safe to use: if one is damaged after it was cached, only LMDB is misled, and this search finds the
+      // hidden key.
       const page = isLeaf ? checkedPage(head, tree, number, true) : this.#branch(head, tree, number);
       const index = page.childIndexOf(storedKey);
       // The first key of a branch counts as the lowest, and is empty.

@@ -27,7 +27,7 @@ const LAYOUT = 0xcfef;
 const NODE_BYTES = 8;
 const KEY_LENGTH_AT = 6;
 const NODE_FLAGS_AT = 4;
-/** The data is on pages of its own. */
+/** The data is on overflow pages. */
 const ELSEWHERE = 0x01;
 const PLACE_BYTES = 24;
 const PLACE_PAGES_AT = 16;
@@ -60,7 +60,7 @@ export interface DataFile {
   readonly pageBytes: number;
   /** All pages in use are below this number. */
   readonly pages: number;
-  /** The last transaction that counts. LMDB takes a page of a later one for its own copy, and changes it in place. */
+  /** The last committed transaction. LMDB mistakes a page of a later transaction for its own dirty copy, and changes it in place. */
   readonly transaction: number;
 }
 
@@ -105,7 +105,7 @@ export class TreePage {
     return this.bytes.subarray(keyAt, keyAt + this.bytes.readUInt16LE(node + KEY_LENGTH_AT));
   }
 
-  /** For a branch: the index of the child with a key. The first node's own key counts as the lowest. */
+  /** For a branch page: returns the index of the child that covers `key`. The first node's key counts as the lowest possible. */
   childIndexOf(key: Buffer): number {
     const { bytes } = this;
     let low = 0;
@@ -146,7 +146,7 @@ export function readPage({ file, pageBytes }: DataFile, number: number): Buffer 
   return file.readAt(number * pageBytes, pageBytes);
 }
 
-/** Throws `Damage` unless the page is a leaf or a branch with that number, and all its nodes are whole. */
+/** Throws `Damage` unless the page is a leaf or a branch with that number, and all its nodes are intact. */
 export function checkPage(from: DataFile, tree: Tree, number: number, page: Buffer, isLeaf: boolean): void {
   const nodeFlags = tree.name === LIST_OF_TABLES ? TREE : ELSEWHERE;
   if (!isWhole(from, number, page, isLeaf, tree.hasBytes, nodeFlags))
@@ -173,7 +173,7 @@ function isHeaderWhole({ transaction }: DataFile, number: number, header: Buffer
   );
 }
 
-/** A number larger than any in use when the two highest bytes are not zero. */
+/** Reads a u64. Returns infinity, which exceeds any number in use, if the two highest bytes are not zero. */
 function readWhole(bytes: Buffer, at: number): number {
   return bytes.readUInt16LE(at + 6) === 0 ? bytes.readUIntLE(at, 6) : Number.POSITIVE_INFINITY;
 }
@@ -227,7 +227,7 @@ function isWhole(
   return HEADER_BYTES + upper + nodesBytes === pageBytes;
 }
 
-/** Compares two keys in place. They begin with hashes, so a loop ends after a few bytes, sooner than a native call begins. */
+/** Compares two keys in place. Keys begin with hashes, so the loop ends after a few bytes and is faster than a native call. */
 function compareRanges(
   one: Buffer,
   at: number,

@@ -1,13 +1,13 @@
 /**
  * Reads the readable part of a damaged data file without LMDB, which would end the process.
  *
- * The head of the newest transaction refers to everything. Where its list of tables or its notes are damaged the previous head is
- * used: no page that this one refers to has been overwritten, so all its content is of one instant, the checkpoint before the
- * last.
+ * The meta page of the newest transaction refers to everything. Where its list of tables or its notes are damaged the previous
+ * meta page is used: no page that this one refers to has been overwritten, so all its content is of one instant, the checkpoint
+ * before the last.
  *
  * Invariants:
- * - a record is returned only when its checksum is right and its page is whole;
- * - all data that may be missing is reported: single records by key where their keys are whole, everything else as a range of
+ * - a record is returned only when its checksum is right and its page is intact;
+ * - all data that may be missing is reported: single records by key where their keys are intact, everything else as a range of
  *   tokens between the readable records.
  */
 import { QuoinError } from '../../base/errors.js';
@@ -28,7 +28,10 @@ import { checkPage, Damage, readPage, type Tree, TreePage } from './pages.js';
 const MAX_DEPTH = 32;
 const TOKEN_BYTES = 6;
 
-/** All pages are whole, but some must be of another time or of another table: it is unknown what is missing. */
+/**
+ * Signals that all pages are intact but the entry count is wrong: some page is stale or belongs to another table, so it is
+ * unknown what is missing.
+ */
 const MISCOUNTED: unique symbol = Symbol('miscounted');
 
 interface StoredNode {
@@ -36,14 +39,14 @@ interface StoredNode {
   readonly data: () => Buffer;
 }
 
-/** The content that one head refers to. */
+/** The content that one meta page refers to. */
 interface Content {
   readonly head: Head;
   readonly trees: ReadonlyMap<string, Tree>;
   readonly databases: ReadonlySet<string>;
 }
 
-/** Undefined: the list of tables is damaged. */
+/** Returns undefined if the list of tables is damaged. */
 function contentOf(head: Head): Content | undefined {
   const databases = new Set<string>();
   try {
@@ -61,7 +64,8 @@ export class SalvagedFile {
   constructor(disk: Disk, directory: string) {
     this.#file = disk.open(dataFilePath(directory), { create: false });
     const contents = headsOf(this.#file).flatMap((head) => contentOf(head) ?? []);
-    // Without its notes it is unknown which log entries a state reflects: then the previous state, with the log, is worth more.
+    // Prefers a state with intact notes. Without them it is unknown which log entries the state reflects, so the previous state
+    // plus the log is more useful.
     this.#content = contents.find((content) => this.#hasNotes(content)) ?? contents[0];
   }
 

@@ -17,9 +17,9 @@
  * - from tail to head the times of use never decrease: time never goes back, and a used record moves to the head;
  * - the histogram of an order counts its records by their stored frequency.
  *
- * Departures: Redis takes the coldest of a random sample. Here the least recently used record is exact. For the least frequently
- * used, a hand goes round the list and takes every record that is as cold as the coldest sixteenth of all, according to the
- * histogram; so neither hot keys that gather at the tail nor a scan that fills the head can mislead it.
+ * Differences from Redis: Redis takes the coldest of a random sample. Here the least recently used record is exact. For the least
+ * frequently used, a clock hand goes round the list and takes every record that is as cold as the coldest sixteenth of all,
+ * according to the histogram; so neither hot keys that gather at the tail nor a scan that fills the head can mislead it.
  */
 import { invariant } from '../../base/errors.js';
 import { SLOT_COUNT } from '../../base/slots.js';
@@ -50,7 +50,7 @@ const MINUTE_SHIFT = 16;
 const COLD_SHARE = 1 / 16;
 /** Records examined for each evicted one, at least. */
 const MIN_LOOKS = 16;
-/** Bounds for the records examined in one call: at least so that a run of hot records is passed, at most so that no pause is long. */
+/** Bounds on the records examined in one call. The minimum gets past a run of hot records; the maximum keeps pauses short. */
 const MIN_LOOKS_PER_CALL = 1024;
 const MAX_LOOKS_PER_CALL = 8192;
 
@@ -144,7 +144,7 @@ export class AccessOrder {
     for (const reference of joining) this.#addKnown(order, reference);
   }
 
-  /** Moves slots into an order. Their records (`referencesOf`) count as used now, so this takes time for them alone. */
+  /** Moves slots into an order. Their records (`referencesOf`) count as used now, so the cost depends only on their number. */
   join(
     number: number,
     slots: Iterable<number>,
@@ -296,7 +296,7 @@ export class AccessOrder {
       given++;
       if (!visitor(reference)) return;
     }
-    // This stretch had too few cold records: the coldest of the others follow.
+    // The examined records included too few cold ones, so the coldest of the others are visited next.
     passedOver.sort((left, right) => left.frequency - right.frequency);
     for (let i = 0; given < maxKeys && i < passedOver.length; i++, given++)
       if (!visitor(passedOver[i]!.reference)) return;

@@ -18,9 +18,9 @@ export class IndexCursor {
   #segment: Segment | undefined;
   #at = -2;
   #nextSlot: number;
-  /** The present entry's reference; 0 past the end. */
+  /** The current entry's reference; 0 past the end. */
   reference = 0;
-  /** The present entry's token. */
+  /** The current entry's token. */
   token = 0;
 
   constructor(roots: readonly (Root | undefined)[], records: RecordStore, fromToken: number) {

@@ -3,7 +3,7 @@ import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../base/slots.js';
 import type { RecordSink } from '../types.js';
 import { MemoryEngine } from './memory-engine.js';
 
-/** These methods are called directly, because the overriding ones treat each write as missing on the disk. */
+/** Loading calls the base class's methods directly, because the overrides would mark each write as not yet on disk. */
 const OWN = MemoryEngine.prototype;
 
 export class Loading implements RecordSink {

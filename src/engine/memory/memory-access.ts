@@ -12,7 +12,7 @@ import type { RecordTable } from './record-table.js';
 /** The parts of the engine that the tracker uses. */
 export interface TrackedEngine {
   readonly places: KeyPlaces;
-  /** The present table; it is replaced when the engine begins to keep the order. */
+  /** Returns the current table, which is replaced when the engine starts to track access order. */
   table(): RecordTable;
   /** Reference of the record that the last `get` found, 0 when none. */
   found(): number;

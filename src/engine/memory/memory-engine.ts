@@ -111,7 +111,7 @@ export class MemoryEngine implements Engine {
     return result;
   }
 
-  /** A damaged record whose version is known still hides older records, and is repaired by all others. */
+  /** Returns whether the key has a damaged record with a known, newer version. A record that is at least as new repairs the damage. */
   #isOlderThanDamaged(token: number, key: Buffer, version: number): boolean {
     this.#previousDamagedVersion = 0;
     const damaged = this.damage.find(token, key);

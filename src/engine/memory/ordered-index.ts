@@ -44,7 +44,7 @@ const MAX_LOAD = 0.8;
 const MIN_LOAD = 0.25;
 /** Arrays of grown segments kept for the next split, instead of being left to the garbage collector. */
 const MAX_SPARE_ARRAYS = 4;
-/** Why an entry cannot be inserted: see `insertAt`. */
+/** The reason why `#insertAt` could not insert an entry, or `none` if it did. */
 type Obstacle = 'none' | 'large' | 'full' | 'crowded' | 'tail';
 
 export class OrderedIndex {
@@ -53,7 +53,7 @@ export class OrderedIndex {
   #count = 0;
   #memoryBytes = 0;
   readonly #spareArrays: Uint32Array[] = [];
-  // Position of the last seek: a found entry, or the place for a new one.
+  // Result of the last seek: the position of the entry found, or the insertion point.
   #segment: Segment | undefined;
   #position = 0;
   /** The result of the reads in `prefetch`. It means nothing, but without it the compiler would remove the reads. */
@@ -123,7 +123,7 @@ export class OrderedIndex {
   }
 
   /**
-   * Finds a token and key and remembers the place for the following call of `replaceFound`, `removeFound` or `insertSought`.
+   * Finds a token and key and remembers the position for the following call of `replaceFound`, `removeFound` or `insertSought`.
    * Returns the reference; 0 when there is none.
    */
   seek(token: number, key: Uint8Array): number {
@@ -156,7 +156,7 @@ export class OrderedIndex {
     this.#segment!.entries[this.#position * 2 + 1] = reference;
   }
 
-  /** Inserts a reference at the place where `seek` found none, with the same token and key. */
+  /** Inserts a reference at the position where `seek` found none. Token and key must be the ones passed to `seek`. */
   insertSought(token: number, key: Uint8Array, reference: number): void {
     let segment = this.#segment ?? this.#newRoot(token);
     for (;;) {
@@ -189,7 +189,7 @@ export class OrderedIndex {
     return segment;
   }
 
-  /** Moves the rest of the run right by one and writes the entry, or returns the obstacle. */
+  /** Shifts the rest of the run right by one and writes the entry, or returns the reason why it cannot. */
   #insertAt(segment: Segment, position: number, token: number, reference: number): Obstacle {
     if (segment.depth > 0 && segment.count >= SPLIT_ENTRIES) return 'large';
     if (segment.count >= segment.capacity * MAX_LOAD) return 'full';
@@ -305,7 +305,7 @@ export class OrderedIndex {
     if (entries.length === FULL_ARRAY_LENGTH && spares.length < MAX_SPARE_ARRAYS) spares.push(entries);
   }
 
-  /** Has this slot grown to a segment of its own, and are all entries in it? */
+  /** Returns whether the slot has a segment of its own that holds all entries of the index. */
   isAllIn(slot: number): boolean {
     const segment = this.#segmentOf(slot * TOKENS_PER_SLOT);
     return segment?.depth === 0 && segment.count === this.#count;

@@ -1,7 +1,7 @@
 /**
  * Records off the JavaScript heap: the layout of key, value, version and expiry in memory. Small records are in cells
  * (`slab-allocator.ts`), large ones in buffers of their own. Small records for which there is no slab left get buffers too: they
- * take far more memory there, but a write that is in the log has to find room, or every replica of its group fails on it.
+ * take far more memory there, but a write that is in the log must always succeed, or every replica of its group fails on it.
  *
  * A record is named by a reference, an unsigned 32-bit number: below `LARGE` that of a cell, from there on the number of a large
  * record. 0 names nothing.
@@ -97,7 +97,7 @@ export class RecordStore {
     return this.#cells.freeBytes;
   }
 
-  /** True when no more records should be added. Further ones still find room. */
+  /** Whether no more records should be added. Allocations still succeed. */
   get isFull(): boolean {
     return this.#cells.isNearlyFull || this.#outsideSlabs >= LIMITS.maxRecordsOutsideSlabs;
   }
@@ -350,7 +350,7 @@ function valueLengthAt(words: Uint32Array, word: number): number {
   return length === TOMBSTONE_LENGTH ? 0 : length;
 }
 
-/** Does the value fill most of its buffer, so that keeping the buffer wastes little memory? */
+/** Returns whether the value fills most of its buffer, so that keeping the buffer wastes little memory. */
 function fillsItsBuffer(value: Uint8Array): boolean {
   return value.buffer.byteLength <= value.length + (value.length >>> 3);
 }

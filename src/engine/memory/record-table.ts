@@ -180,7 +180,7 @@ export class RecordTable {
   }
 
   removeSlot(slot: number): void {
-    // Where keys live together the slot is the whole table, whose memory is given back without a visit to each record.
+    // In a bucket whose keys live together, the slot is the whole table, so its memory can be freed without visiting each record.
     if (this.#index.isAllIn(slot)) {
       this.clear();
       return;
@@ -193,7 +193,7 @@ export class RecordTable {
 
   /**
    * Moves up to `maxRecords` records out of sparse slabs to free their memory; returns the number of moved records. Every
-   * record's token must follow from its key, by `places`.
+   * record's token must be derivable from its key with `places`.
    */
   compact(maxRecords: number, places: KeyPlaces): number {
     return this.#records.compact(maxRecords, (from, to) => {

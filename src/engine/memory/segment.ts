@@ -29,8 +29,8 @@ const LAYOUT_LOAD = 0.64;
 const SEGMENT_OBJECT_BYTES = 400;
 
 /**
- * Entries of an aligned range of slots. All numbers are small integers: each fraction would be an object of its own, which would
- * slow down look-ups.
+ * Entries of an aligned range of slots. All numbers are small integers: a floating-point field would be a separate heap object,
+ * which would slow down look-ups.
  */
 export interface Segment {
   readonly firstSlot: number;
@@ -61,7 +61,7 @@ export function homeOf(tag: number, capacity: number): number {
   return (tag * capacity * HOME_SCALE) >>> 0;
 }
 
-/** The segments of one root range: a directory of 2^(ROOT_DEPTH - shift) places. */
+/** The segments of one root range: a directory of 2^(ROOT_DEPTH - shift) entries. */
 export interface Root {
   shift: number;
   segments: Segment[];

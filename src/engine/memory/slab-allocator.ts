@@ -3,14 +3,14 @@
  * small records off the JavaScript heap. The content of a cell belongs to the owner; the first word of a free cell belongs to the
  * allocator.
  *
- * A cell is named by a reference, an unsigned number below `CELL_REFERENCES`: the slab's number (15 bits) and the cell's place in
+ * A cell is named by a reference, an unsigned number below `CELL_REFERENCES`: the slab's number (15 bits) and the cell's offset in
  * it (17 bits, in units of 8 bytes). 0 names nothing.
  *
  * Invariants:
  * - a slab holds cells of one size class only; a slab whose last cell is freed is released;
- * - a slab is in its class's list of slabs with room exactly when it has a free cell, except for the one that `compact` empties.
+ * - a slab is in its class's `room` list exactly when it has a free cell, except for the one that `compact` empties.
  *
- * Departures from memcached: slabs of a class start small and grow up to 1 MiB, so that a small bucket stays small. When memory
+ * Differences from memcached: slabs of a class start small and grow up to 1 MiB, so that a small bucket stays small. When memory
  * is bounded they grow in smaller steps, and `compact` moves the cells of a sparse slab to others of its class, so that memory
  * can serve records of another size.
  *
@@ -100,7 +100,7 @@ interface Slab {
   live: number;
   /** First freed cell, as units + 1; 0 = none. A freed cell's first word is the next one. */
   freeHead: number;
-  /** Index in its class's list of slabs with room; -1 when it is not listed, -2 while `compact` empties it. */
+  /** Index in its class's `room` list; -1 if it is not listed, -2 while `compact` empties it. */
   roomIndex: number;
 }
 
@@ -152,7 +152,7 @@ export class SlabAllocator {
     return this.#freeBytes;
   }
 
-  /** Is less room left, in slab numbers and free cells together, than the reserve? */
+  /** Whether the free space, counting unused slab numbers and free cells, has fallen below the reserve. */
   get isNearlyFull(): boolean {
     const spareSlabs = MAX_SLABS - this.#taken + this.#freeBytes / SLAB_BYTES;
     return spareSlabs < LIMITS.reservedSlabs;
@@ -167,7 +167,7 @@ export class SlabAllocator {
     return this.#slabs[reference >>> UNIT_BITS]!.words;
   }
 
-  /** Would this many bytes get a cell of the same size as this one? */
+  /** Returns whether this many bytes belong to the same size class as this cell. */
   fits(reference: number, sizeBytes: number): boolean {
     return classOfBytes(sizeBytes) === this.#slabs[reference >>> UNIT_BITS]!.sizeClass;
   }

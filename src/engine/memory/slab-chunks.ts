@@ -1,9 +1,9 @@
 /**
- * Memory for the slabs of large tables, many in one piece. The C library maps each piece of more than 32 MiB separately, on pages
- * of 2 MiB where possible, and returns it to the system as soon as it is free. It keeps smaller pieces for later use, and between
- * pieces in use they are never returned.
+ * Allocates the slabs of large tables from chunks that hold many slabs each. The C library maps each allocation of more than 32
+ * MiB separately, on 2 MiB pages where possible, and returns it to the system as soon as it is freed. It keeps smaller
+ * allocations for reuse, and never returns those that lie between allocations in use.
  *
- * A piece takes memory only as far as it was written to.
+ * A chunk takes physical memory only as far as it has been written to.
  */
 import { invariant } from '../../base/errors.js';
 
@@ -11,14 +11,14 @@ const CHUNK_SLABS = 33;
 
 interface Chunk {
   readonly bytes: Buffer;
-  /** Places without a slab. */
+  /** Indexes of the positions that hold no slab. */
   readonly free: number[];
 }
 
 export class SlabChunks {
   readonly #slabBytes: number;
   readonly #byBuffer = new Map<ArrayBufferLike, Chunk>();
-  /** Chunks with free places; the last one is used first. */
+  /** Chunks with free positions; the last one is used first. */
   #room: Chunk[] = [];
 
   constructor(slabBytes: number) {

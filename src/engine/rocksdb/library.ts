@@ -88,10 +88,10 @@ export function loadRocksDb(disk: Pick<Disk, 'exists' | 'read'>, load = requireL
   }
 }
 
-/** Turns an error of the library into one of the registry. */
+/** Converts an error of the library to a `QuoinError`. */
 export function rocksDbError(error: unknown, doing: string): QuoinError {
   if (error instanceof QuoinError) return error;
-  // An error while opening is the cause of another one.
+  // The library wraps errors that occur while opening, so the real error is in `cause`.
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   const text = cause instanceof Error ? cause.message : String(cause);
   const isDamage = cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_CORRUPTION';

@@ -4,7 +4,7 @@
  * Layout: a key is the length (u8) and name of its table, then the key as in `record-codec.ts`; so a table is one range. The
  * number of the last batch is the value of the key with one zero byte.
  *
- * The library writes on the calling thread. So a batch is written in slices, none of them synced, with turns of the event loop
+ * The library writes on the calling thread. So a batch is written in slices, none of them synced, yielding to the event loop
  * between them; the system is asked to write RocksDB's log out in the background; and finally only the number is written with a
  * sync. RocksDB's log keeps the order of writes: when the number is there, everything before it is.
  */
@@ -39,7 +39,7 @@ const MAX_READ_BYTES = 1 << 20;
  *
  * Each write looks up the record that it replaces, which is seldom among the latest ones: a filter avoids the walk through the
  * write buffers, in which every step waits for main memory. The files keep Bloom filters, which are quicker to build and to query
- * than the default filters of this choice.
+ * than the filters that `point-lookup` uses by default.
  */
 const OPTIONS = {
   createIfMissing: true,

@@ -2,16 +2,16 @@
  * The format of the files of memory engines: records in blocks that are written and read sequentially. Later blocks win: a record
  * replaces earlier ones with its key, and a removal or a cleared range undoes them.
  *
- * A block begins at a multiple of 512 bytes (which a disk writes whole or not at all), with a head of 64 bytes (little-endian):
+ * A block begins at a multiple of 512 bytes (which a disk writes whole or not at all), with a header of 64 bytes (little-endian):
  *
  *     0      magic                       "QMB1"
- *     4      checksum of the head        CRC-32 of the following bytes
+ *     4      checksum of the header      CRC-32 of the following bytes
  *     8      payload bytes               u32
  *     12     checksum of the payload     CRC-32
  *     16     records                     u32
  *     20     kind                        u32: 1 records, 2 cleared range, 3 unreadable range
  *     24     first token, last token     2 × u64
- *     40     the same of the block before, and its payload bytes (u32), which show the range of a block whose head is damaged
+ *     40     the same of the block before, and its payload bytes (u32), which show the range of a block whose header is damaged
  *     60     zeros
  *
  * A record: flags (u8), checksum of key and value (u32), digest (u32), token (u48), version (u48 or u64), expiry (u64 or none),
@@ -46,10 +46,10 @@ const HIGH_WORD = 2 ** -32;
 const TWO_TO_48 = 2 ** 48;
 const NO_BYTES = Buffer.alloc(0);
 
-/** The properties of a block that the next one repeats. */
+/** The properties of a block that the next block's header repeats. */
 export interface BlockSpan {
   readonly firstToken: number;
-  /** Included. */
+  /** Inclusive. */
   readonly lastToken: number;
   readonly payloadBytes: number;
 }
@@ -90,7 +90,7 @@ export function writeHead(bytes: Buffer, head: BlockHead): void {
   bytes.writeUInt32LE(crc32(bytes.subarray(CHECKED_FROM, HEAD_BYTES)), 4);
 }
 
-/** Undefined: there is no valid head. */
+/** Decodes a block header. Returns undefined if it is not valid. */
 export function readHead(bytes: Buffer): BlockHead | undefined {
   if (bytes.length < HEAD_BYTES || bytes.readUInt32LE(0) !== MAGIC) return undefined;
   if (crc32(bytes.subarray(CHECKED_FROM, HEAD_BYTES)) !== bytes.readUInt32LE(4)) return undefined;
@@ -163,7 +163,7 @@ export function writeRecord(bytes: Buffer, start: number, write: DiskWrite, isDa
 
 /**
  * Passes a block's records to the sink. The payload is verified as a whole; when that fails each record is verified, and damaged
- * records with whole keys are reported one by one. `places`: of the table's keys.
+ * records with intact keys are reported one by one. `places` maps the table's keys to their tokens.
  */
 export function readRecords(head: BlockHead, payload: Buffer, places: KeyPlaces, sink: RecordSink): void {
   if (payload.length === head.payloadBytes && crc32(payload) === head.payloadChecksum) {
@@ -207,7 +207,7 @@ function readRecord(bytes: Buffer, start: number, sink: RecordSink): number {
   return valueAt + valueBytes;
 }
 
-/** Finds the records of a damaged payload. False: some lengths or a key are damaged. */
+/** Recovers the records of a damaged payload. Returns false if a length or a key is damaged. */
 function salvage(
   payload: Buffer,
   records: number,
@@ -257,7 +257,7 @@ function salvage(
       if (!isWhole) return false;
     }
   } catch (error) {
-    // A damaged length refers to a place outside the payload.
+    // A damaged length points outside the payload.
     if (error instanceof RangeError) return false;
     throw error;
   }

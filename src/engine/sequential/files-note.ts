@@ -1,5 +1,5 @@
 /**
- * The note that lists the files of the tables of memory engines, and how much of each counts. It is in the home store, and so
+ * The note that lists the files of the tables of memory engines, and the committed length of each. It is in the home store, and so
  * from the same instant as all other notes. JSON with `next`, the number of the next file, and `tables`, by name lists of [file,
  * first slot, end slot, bytes].
  */
@@ -16,7 +16,7 @@ interface FilesNote {
   readonly tables: Readonly<Record<string, readonly StoredPart[]>>;
 }
 
-/** A part of a table, and the length of its file that counts. */
+/** A part of a table, and the committed length of its file. */
 export interface SizedPart {
   readonly part: Part;
   readonly sizeBytes: number;
@@ -58,12 +58,12 @@ export function partOf(
   return new Part(disk, file, path, slots, sizeBytes, placesOfTable(table));
 }
 
-/** The table's name helps people, and recovery when the note is lost. */
+/** The file name includes the table's name, for human readers and for recovery if the note is lost. */
 function fileName(table: string, file: number): string {
   return `${encodeURIComponent(table)}.${String(file).padStart(6, '0')}`;
 }
 
-/** Undefined: it is not the file of a table. */
+/** Parses a file name. Returns undefined if the file does not belong to a table. */
 export function tableOfFile(name: string): { readonly table: string; readonly file: number } | undefined {
   const [, table, file] = /^(.*)\.(\d{6,})$/.exec(name) ?? [];
   return table === undefined ? undefined : { table: decodeURIComponent(table), file: Number(file) };

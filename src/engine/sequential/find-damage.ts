@@ -5,7 +5,7 @@ import { shownKey } from '../damage.js';
 import { decodeFilesNote } from './files-note.js';
 import { SequentialTable } from './sequential-table.js';
 
-/** `note`: the home store's note of the files. */
+/** `note` is the home store's note that lists the files (`FILES_NOTE`). */
 export function findFileDamage(
   disk: Disk,
   directory: string,

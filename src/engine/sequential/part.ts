@@ -1,7 +1,7 @@
 /**
  * A part of a table: the records of a range of slots, in one file that grows at its end (`blocks.ts`).
  *
- * Invariant: only the length of the file that a checkpoint has noted counts. Data after it, left by a process that died, is
+ * Invariant: the file is valid only up to the length that a checkpoint has recorded. Data after it, left by a process that died, is
  * overwritten.
  */
 import { crc32 } from 'node:zlib';
@@ -30,7 +30,7 @@ const FIRST_BUFFER_BYTES = 8 * 1024;
 const LARGE_VALUE_BYTES = 128 * 1024;
 /** Blocks up to this size are read into one reused buffer: their records have to be copied by the sink. */
 const REUSED_BUFFER_BYTES = 4 * FULL_BLOCK_BYTES;
-/** Bytes read in one step in search of the next block after a damaged head. */
+/** Bytes read in one step in search of the next block after a damaged header. */
 const SEARCHED_BYTES = 1 << 20;
 
 export interface SlotRange {
@@ -49,14 +49,14 @@ export class Part implements SlotRange {
   readonly path: string;
   readonly fromSlot: number;
   readonly toSlot: number;
-  /** The length of the file that counts. */
+  /** The committed length of the file. */
   sizeBytes: number;
   readonly #disk: Disk;
   readonly #places: KeyPlaces;
   /** In the order of the file; undefined until they are first needed. */
   #blocks: Block[] | undefined;
 
-  /** `places`: of the table's keys. */
+  /** `places` maps the table's keys to their tokens. */
   constructor(
     disk: Disk,
     file: number,
@@ -83,7 +83,7 @@ export class Part implements SlotRange {
     return firstTokenOfSlot(this.toSlot);
   }
 
-  /** Called when appended blocks are durable, and noted. */
+  /** Called when appended blocks are durable and a checkpoint has recorded them. */
   grow(sizeBytes: number, blocks: readonly Block[]): void {
     this.sizeBytes = sizeBytes;
     if (this.#blocks !== undefined) for (const block of blocks) this.#blocks.push(block);
@@ -107,7 +107,10 @@ export class Part implements SlotRange {
     return bytes;
   }
 
-  /** Passes all blocks that touch these tokens to the sink, in their order and as a whole: they include other tokens. */
+  /**
+   * Passes all blocks that overlap this token range to the sink, in order. Blocks are passed whole, so they may include other
+   * tokens.
+   */
   read(fromToken: number, toToken: number, sink: RecordSink): void {
     const blocks = this.blocks(fromToken, toToken, sink);
     while (blocks.next().done !== true);
@@ -185,7 +188,7 @@ export class Part implements SlotRange {
       : undefined;
   }
 
-  /** Finds the next valid head. */
+  /** Finds the next valid block header. */
   #search(file: DiskFile, from: number): { readonly position: number; readonly head: BlockHead } | undefined {
     for (let start = from; start < this.sizeBytes; start += SEARCHED_BYTES) {
       const bytes = file.readAt(start, Math.min(SEARCHED_BYTES, this.sizeBytes - start));
@@ -202,7 +205,7 @@ function spanOf({ firstToken, lastToken, payloadBytes }: BlockSpan): BlockSpan {
   return { firstToken, lastToken, payloadBytes };
 }
 
-/** Appends to a part. The appended data counts once `finish` has made it durable and `grow` was called on the part. */
+/** Appends to a part. The appended data takes effect once `finish` has made it durable and `grow` has been called on the part. */
 export class PartWriter {
   readonly part: Part;
   readonly blocks: Block[] = [];
@@ -329,7 +332,7 @@ export class PartWriter {
     this.#isClosed = true;
   }
 
-  /** Discards the appended data, which does not count, and frees its space. */
+  /** Discards the appended, uncommitted data and frees its space. */
   abandon(): void {
     if (this.#isClosed && !this.#isDurable) return;
     const { path, sizeBytes } = this.part;

@@ -2,12 +2,12 @@
  * Stores the tables of memory engines beside the home store, in append-only files (reasons:
  * docs/decisions/memory-engines-in-sequential-files.md). All other tables go to the stores below.
  *
- * A checkpoint appends the changes, makes them durable, and then commits to the home store, where a note says which files count
- * and up to which length. So it is decided at one instant for all engines, and data that a crash has left after the noted ends
- * does not count.
+ * A checkpoint appends the changes, makes them durable, and then commits to the home store, where a note says which files are
+ * valid and up to which length. So it commits atomically for all engines, and data that a crash has left after the committed
+ * lengths is ignored.
  *
  * Invariants:
- * - nothing before a noted end is ever changed;
+ * - nothing within a file's committed length is ever changed;
  * - a file is removed once neither of the last two notes names it, and no copy of the store is being made.
  */
 import { asError, invariant } from '../../base/errors.js';
@@ -176,12 +176,12 @@ export class SequentialStore implements DiskStore {
     this.#committing = this.#commit(batch, own)
       .catch((error: unknown) => {
         failure = asError(error);
-        // A repeated commit, from the beginning, may find space.
+        // A retry of the whole commit may find space.
         if (!mayPass(failure)) this.#failure ??= failure;
       })
       .then(() => {
         this.#committing = undefined;
-        // The pace would keep all written records in memory.
+        // Holding on to the slices' `pace` would keep all written records in memory.
         this.#slices = undefined;
         onDurable(failure);
       });
@@ -224,8 +224,8 @@ export class SequentialStore implements DiskStore {
       isDeciding = true;
       await this.#decide(batch, changes, dropped, ownPace && restOfPace(ownPace, paced.written));
     } catch (error) {
-      // A commit refused for lack of space has changed nothing. After any other failure of the home store it is unknown whether
-      // the changes count.
+      // A commit rejected for lack of space has changed nothing. After any other failure of the home store it is unknown whether
+      // the changes were committed.
       if (!isDeciding || (mayPass(error) && this.#home.failure === undefined)) {
         for (const change of changes) change.abandon();
         for (const name of dropped) this.#doomed.add(name);
@@ -242,7 +242,7 @@ export class SequentialStore implements DiskStore {
   }
 
   /**
-   * These files no longer count. The files that the previous checkpoint replaced are removed now: the home store may have to fall
+   * Marks these files as obsolete. The files that the previous checkpoint replaced are removed now: the home store may have to fall
    * back by one checkpoint, but not by two.
    */
   #replace(paths: readonly string[]): void {
@@ -251,7 +251,7 @@ export class SequentialStore implements DiskStore {
     this.#remove(replaced);
   }
 
-  /** Commits the rest of the batch, with the note that makes the changes count. */
+  /** Commits the rest of the batch, together with the note that commits the appended data. */
   async #decide(
     batch: DiskBatch,
     changes: readonly TableChange[],
@@ -290,7 +290,7 @@ export class SequentialStore implements DiskStore {
     for (const path of paths) if (this.#disk.exists(path)) this.#disk.removeInBackground(path, () => {});
   }
 
-  /** Copies all files that may count for the home store's copy, which shows some moment during the copying. */
+  /** Copies the home store, and all files that its copy may refer to. That copy reflects some instant during the copying. */
   async copyTo(directory: string): Promise<void> {
     invariant(this.#home.copyTo !== undefined, 'the home store cannot be copied');
     invariant(this.#kept === undefined, 'a copy begins while another one is being made');

@@ -1,6 +1,7 @@
 /**
- * A table in files of records in the order of time. A memory engine reads the whole table once, sequentially (`load`). All other
- * reads gather the records of a range of tokens: only code that verifies the files needs them, and they cost more.
+ * A table in files that hold records in the order in which they were written. A memory engine reads the whole table once,
+ * sequentially (`load`). All other reads gather the records of a range of tokens: only code that verifies the files needs them,
+ * and they cost more.
  */
 import { TOKEN_END, TOKENS_PER_SLOT } from '../../base/slots.js';
 import { recordChecksum } from '../checksum.js';
@@ -18,7 +19,7 @@ import type { Part } from './part.js';
 
 /** Approximate bytes gathered in one step. */
 const GATHERED_BYTES = 8 << 20;
-/** Tokens gathered in one step from a table of an earlier version, where the places of the records are unknown. */
+/** Tokens gathered in one step from a table of an earlier version, where the positions of the records are unknown. */
 const EARLIER_TOKENS = 16 * TOKENS_PER_SLOT;
 
 export class SequentialTable implements DiskTable {
@@ -32,7 +33,10 @@ export class SequentialTable implements DiskTable {
     this.name = name;
   }
 
-  /** Passes on everything that was ever written, in its order, whether it still counts or not. Undefined: the caller must use `scan`. */
+  /**
+   * Passes every record that was ever written to the sink, in write order, including superseded ones. Returns undefined if the
+   * caller must use `scan` instead.
+   */
   load(sink: RecordSink): Iterable<number> | undefined {
     return this.earlier === undefined ? this.#load(sink) : undefined;
   }

@@ -38,7 +38,7 @@ export class PacedWrites {
     this.#slices = slices;
   }
 
-  /** True: the caller must wait for `pause` before the next write. */
+  /** Counts a write. Returns true if the caller must await `pause` before the next one. */
   isOver(sizeBytes: number): boolean {
     this.written++;
     return this.#slices.isOver(sizeBytes);
@@ -51,7 +51,7 @@ export class PacedWrites {
 
 interface ChangedPart {
   readonly part: Part;
-  /** The present content, for a part that is rewritten. */
+  /** The current content, for a part that is rewritten. */
   readonly source: ((fromToken: number, toToken: number) => Iterable<Gathered>) | undefined;
   writer: PartWriter | undefined;
 }
@@ -105,7 +105,7 @@ export class TableChange {
       }
     const partsPerSlot = this.#parts.length / SLOT_COUNT;
     for (const write of writes) {
-      // A large value gets a turn of the event loop of its own.
+      // A large value gets an event loop iteration to itself.
       if (write.value !== undefined && write.value.length >= SLICE_BYTES) await paced.pause();
       const changed = this.#parts[Math.floor(slotOfToken(write.token) * partsPerSlot)]!;
       if (paced.isOver(this.#writer(changed).add(write))) await paced.pause();
@@ -154,7 +154,7 @@ export class TableChange {
     return this.#parts.map(({ part, writer }) => ({ part, sizeBytes: writer?.sizeBytes ?? part.sizeBytes }));
   }
 
-  /** Makes the changes count. Returns the files that no longer count. */
+  /** Makes the changes visible in the table. Returns the files that have become obsolete. */
   apply(): string[] {
     const before = this.table.parts;
     for (const { part, writer } of this.#parts)

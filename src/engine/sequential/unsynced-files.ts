@@ -14,7 +14,7 @@ export class UnsyncedFiles {
   #written: Unsynced[] = [];
   #files = 0;
 
-  /** `files`: the greatest number of them that is open at a time. */
+  /** `files` is the maximum number of files that `written` keeps open. */
   async add(written: Unsynced, files: number): Promise<void> {
     this.#written.push(written);
     this.#files += files;
