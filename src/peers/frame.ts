@@ -1,5 +1,5 @@
 /**
- * The codec for frames between two nodes. One frame has all messages that one turn of the event loop produced for that peer, of
+ * The codec for frames between two nodes. One frame has all messages that one event loop iteration produced for that peer, of
  * all groups (so heartbeats of all groups share a frame). Byte layout in `docs/formats/peer.md`.
  *
  * Every frame names its sender and the sender's map epoch, so that frames need no state of their link and a node that is behind
@@ -11,7 +11,10 @@ import { FIRST_LEVEL, levelOf } from '../base/levels.js';
 
 /** Versions 1 and 2 belong to Quoin 0.1 and 0.2, which know no levels: their nodes must not share a cluster with later ones. */
 const FRAME_VERSION = 3;
-/** As version 3, with a level above the first at the end of the header. Later releases keep both, so that any two can say hello. */
+/**
+ * Version 3 with the level appended to the header, used above the first level. Later releases keep both versions, so that any two
+ * releases can exchange hellos.
+ */
 const FRAME_VERSION_WITH_LEVEL = 4;
 
 const FIRST_PRINTABLE = 32;
@@ -30,7 +33,7 @@ export class OtherFrameVersion extends DecodeError {
 export const MESSAGE = {
   hello: 1,
   raft: 2,
-  /** Heartbeats and their answers: a lane of their own, so that large appends do not delay them. */
+  /** Heartbeats and their responses. They have their own lane, so that large appends do not delay them. */
   heartbeat: 3,
   forwardRequests: 4,
   forwardReplies: 5,
@@ -42,89 +45,89 @@ export const MESSAGE = {
   snapshotWanted: 11,
   administration: 12,
   administrationReply: 13,
-  /** A piece of a message too large for one frame. */
+  /** A chunk of a message that is too large for one frame. */
   piece: 14,
-  /** Reads and writes of eventual buckets, and their answers. */
+  /** Reads and writes of eventual buckets, and their responses. */
   quorum: 15,
   /** Comparison of replicas of eventual buckets. */
   antiEntropy: 16,
-  /** A command over many keys of an eventual bucket, for a node that holds none of them; and its answer. */
+  /** A multi-key command on an eventual bucket, sent for a node that holds none of the keys, and its response. */
   query: 17,
   queryReply: 18,
   /** Failure detection and load digests. */
   swim: 19,
   /** Messages between replicas of eventual buckets with bounds: removed keys, and keys in use. */
   retention: 20,
-  /** The nodes that the sender hears and reaches. */
+  /** The nodes that the sender receives from and can send to. */
   reach: 21,
-  /** A frame for a node that its sender cannot reach. */
+  /** A frame to be relayed to a node that its sender cannot reach directly. */
   relay: 22,
-  /** The leader of a group asks another group's leader for slots that are planned to move; and the answer, with their content. */
+  /** A group's leader requests slots that are planned to migrate from another group's leader. The response has their content. */
   slotsWanted: 23,
   slotsGiven: 24,
-  /** A member of a group asks another one for slots; and the answer, in chunks. */
+  /** A member of a group requests slots from another member. The response comes in chunks. */
   slotQuestion: 25,
   slotChunk: 26,
-  /** A node that plans slot movements asks the leader of a group for the size and load of its slots; and the answer. */
+  /** A node that plans slot migrations requests the size and load of a group's slots from its leader, and the response. */
   slotReportWanted: 27,
   slotReport: 28,
-  /** How far the state of a member with data is durable, for members that only keep the group's log. */
+  /** The index up to which a data member's state is durable, sent to members that only keep the group's log. */
   stateDurable: 29,
-  /** Asks a member for the entries in its log, when records of the own log are lost; and the answer. */
+  /** A node that has lost log records requests the entries in another member's log, and the response. */
   logWanted: 30,
   logGiven: 31,
-  /** A node that makes a backup asks another one for its part; and the answer. */
+  /** A node that makes a backup requests another node's part of it, and the response. */
   backup: 32,
   backupReply: 33,
-  /** Digests of a member's slots as of an entry of the log, for all others. */
+  /** Digests of a member's slots as of a log entry, sent to all other members. */
   slotDigests: 34,
-  /** A member of a group asks another one for records that are damaged on its disk; and the answer. */
+  /** A member of a group requests records that are damaged on its disk from another member, and the response. */
   recordsWanted: 35,
   recordsGiven: 36,
-  /** The disk of the sender is full, or has room again. */
+  /** The sender's disk is full, or has free space again. */
   diskRoom: 37,
   /** Names the new primary of a group, with the information that it needs. */
   failover: 38,
-  /** Messages by which members of a ring without a master find their places on it. */
+  /** Messages by which the members of a masterless ring find their positions on it. */
   chord: 39,
   /** The changes that made the sender's map, for a receiver that has all earlier ones. */
   mapChanges: 40,
-  /** Reads that may return slightly old data, for a member of their group; and its answers. */
+  /** Reads that may return slightly stale data, sent to a member of their group, and the responses. */
   replicaReads: 41,
   replicaAnswers: 42,
-  /** A group that gave slots away asks the leader of the receiving group which ones it may remove; and the answer. */
+  /** The source group of a slot migration asks the target group's leader which slots it may remove, and the response. */
   keptSlotsWanted: 43,
   keptSlots: 44,
-  /** A member that has lost its state asks for the members of its group; and the answer. */
+  /** A member that has lost its state requests the membership of its group, and the response. */
   membersWanted: 45,
   membersGiven: 46,
-  /** Progress of a transfer of slots, between its two ends. */
+  /** Progress of a slot transfer, exchanged between source and target. */
   slotProgress: 47,
-  /** The leader of a group names the slots of other groups that its members should get; and their reports. */
+  /** A group's leader tells its members which slots to fetch from other groups, and their progress reports. */
   slotsComing: 48,
   slotsHeld: 49,
-  /** A message for the subscribers of the receiver, or a question about them; and the answer. */
+  /** A message for the receiver's subscribers, or a query about them, and the response. */
   channelQuestion: 50,
   channelAnswer: 51,
-  /** A node with watchers asks a member of a group for changes of a bucket; and the answer. */
+  /** A node with watchers requests a bucket's changes from a member of a group, and the response. */
   changesWanted: 52,
   changesGiven: 53,
-  /** A node asks for what the receiver reports about itself; and the answer. */
+  /** A request for the receiver's report about itself, and the response. */
   reportWanted: 54,
   reportGiven: 55,
-  /** A node that may raise the level asks which release the receiver runs; and the answer. */
+  /** A node that may raise the level asks which release the receiver runs, and the response. */
   releaseWanted: 56,
   releaseGiven: 57,
-  /** A node whose client waits for elements asks the leader for a place in line; and the leader's notices. */
+  /** A node with a blocked client asks the leader to add it to the wait queue, and the leader's notifications. */
   waitRequest: 58,
   waitNotice: 59,
-  /** The sender is about to block its event loop, or has finished; and the acknowledgement. */
+  /** The sender is about to block its event loop, or has stopped blocking it. Also used for the acknowledgement. */
   busy: 60,
 } as const;
 
 export type MessageKind = (typeof MESSAGE)[keyof typeof MESSAGE];
 
-/** The kinds that came after the first level, with their levels. They are not sent before the cluster has reached these. */
+/** The message kinds added after the first level, each with its level. A kind is not sent before the cluster has reached that level. */
 export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = { [MESSAGE.busy]: 2 };
 
 const KNOWN_KINDS: ReadonlySet<number> = new Set(Object.values(MESSAGE));
@@ -142,7 +145,7 @@ export interface FrameHeader {
   /** Random id of the sender's data directory. */
   readonly incarnation: string;
   readonly epoch: number;
-  /** The level that the sender uses: nothing in the frame is of a higher one. Absent: the first. */
+  /** The level that the sender uses; nothing in the frame needs a higher one. Absent means the first level. */
   readonly level?: number;
 }
 
@@ -159,7 +162,7 @@ export function encodeFrameHeader(writer: ByteWriter, header: FrameHeader): void
 
 export function decodeFrameHeader(reader: ByteReader): FrameHeader {
   const version = reader.u8();
-  // Text of any protocol begins with a greater byte.
+  // Text protocols start with a printable byte, which is greater than any frame version.
   if (version >= FIRST_PRINTABLE) throw new DecodeError('the bytes are not a frame');
   if (version !== FRAME_VERSION && version !== FRAME_VERSION_WITH_LEVEL) throw new OtherFrameVersion(version);
   const clusterTag = reader.u32();

@@ -9,7 +9,7 @@ const MAX_CACHED_BYTES = 1024;
 export class HeaderCache {
   #latest: { readonly bytes: Buffer; readonly header: FrameHeader } | undefined;
 
-  /** As `decodeFrameHeader`. The reader is at the start of `frame`. */
+  /** Works like `decodeFrameHeader`. The reader must be at the start of `frame`. */
   decode(frame: Buffer, reader: ByteReader): FrameHeader {
     const latest = this.#latest;
     if (latest !== undefined && countSharedBytes(frame, latest.bytes) === latest.bytes.length) {

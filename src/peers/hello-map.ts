@@ -1,12 +1,12 @@
 /**
- * The cluster map in a hello. It may have half a megabyte, and the other side nearly always has the same one: so a hello has only
- * its digest, and a node with another map, or none, asks for the whole map with a hello of its own (`wantsMap`).
+ * The cluster map in a hello. The map can be half a megabyte, and the other side nearly always has the same one, so a hello
+ * carries only its digest. A node with a different map, or none, requests the whole map with a hello of its own (`wantsMap`).
  */
 import { hash32 } from '../base/slots.js';
 import type { Hello } from './hello.js';
 
 export class HelloMap {
-  /** The text of this node's map for its hellos; '': none. */
+  /** Returns this node's encoded map for its hellos, or '' if it has none. */
   readonly #own: () => string;
   #text = '';
   #digest = '';
@@ -15,7 +15,7 @@ export class HelloMap {
     this.#own = own;
   }
 
-  /** The text stays the same object for as long as the map does. */
+  /** Returns the digest of this node's map. The comparison is cheap, because the text is the same object until the map changes. */
   #ownDigest(): string {
     const text = this.#own();
     if (text !== this.#text) {
@@ -30,7 +30,7 @@ export class HelloMap {
     return hello.map === '' ? hello : { ...hello, map: '', mapDigest: this.#ownDigest() };
   }
 
-  /** A received hello, with its map; undefined: this node has another one. */
+  /** Returns a received hello with its map filled in, or undefined if the digest does not match this node's map. */
   completed(hello: Hello): Hello | undefined {
     const { mapDigest, ...said } = hello;
     if (mapDigest === undefined) return hello;

@@ -11,7 +11,7 @@ export interface StartId {
   readonly id: string;
 }
 
-/** A node's present start, and the ids of the latest starts, the newest last. */
+/** The number of a node's current start, and the ids of its latest starts, newest last. */
 export interface StartLine {
   readonly number: number;
   readonly ids: string;
@@ -36,37 +36,43 @@ export interface GroupLogEnd {
   readonly isInDoubt: boolean;
 }
 
-/** The sender's knowledge of the receiver's past. */
+/** What the sender remembers about the receiver's past. */
 export interface Testimony {
-  /** Incarnation of the receiver's data directory: if it has another one now it has lost its disk, and this does not apply. */
+  /**
+   * The incarnation of the receiver's data directory. If the receiver has another one now, it has lost its disk and this record
+   * does not apply.
+   */
   readonly incarnation: string;
   /** The newest start that the sender has seen. */
   readonly start: StartId | undefined;
-  /** The promises that the receiver has given to the sender, by the number of the log. */
+  /** The promises that the receiver has made to the sender, by log number. */
   readonly promises: readonly (SeenPromise & { readonly group: number })[];
-  /** For a receiver that may have lost acknowledged data: the ends of the sender's logs. */
+  /** The ends of the sender's logs. Sent only to a receiver that may have lost acknowledged data. */
   readonly logs?: readonly GroupLogEnd[] | undefined;
-  /** For such a receiver also the highest version in the sender's eventual buckets, which the receiver may have assigned. */
+  /**
+   * The highest version in the sender's eventual buckets, which the receiver may have assigned. Sent only to a receiver that may
+   * have lost acknowledged data.
+   */
   readonly highestVersion?: number | undefined;
 }
 
 /** Why a node is not admitted to the cluster. */
 export interface EntryRefusal {
-  /** Incarnation of the refused node: another one may have its id. */
+  /** The incarnation of the rejected node, since another node may have the same id. */
   readonly incarnation: string;
-  /** The refused node's address for other nodes. A node that was started with another address is not refused yet. */
+  /** The rejected node's peer address. The rejection does not apply to a node that was started with another address. */
   readonly address: string;
   readonly reason: string;
-  /** The refused node may ask again. */
+  /** Whether the rejected node may retry. */
   readonly isTemporary?: boolean;
 }
 
-/** A first node's vote on the founders of the cluster (`topology/managed/founding-votes.ts`). */
+/** An initial node's vote on the founders of the cluster (`topology/managed/founding-votes.ts`). */
 export interface FoundingVote {
   /** The highest ballot that the node has joined. */
   readonly ballot: number;
   readonly accepted?: { readonly ballot: number; readonly founders: readonly NodeDescription[] } | undefined;
-  /** Addresses of first nodes that the node had never contacted when it first voted. */
+  /** Addresses of the initial nodes that this node had never contacted when it first voted. */
   readonly unmet: readonly string[];
 }
 
@@ -74,31 +80,34 @@ export interface Hello {
   readonly clusterName: string;
   /** The sender's map, encoded; '' while its cluster has not formed. */
   readonly map: string;
-  /** Replaces a map that the receiver probably has (`hello-map.ts`). */
+  /** Sent instead of a map that the receiver probably has (`hello-map.ts`). */
   readonly mapDigest?: string;
-  /** The sender has no map, or one with another digest than it was told. */
+  /** Requests the whole map: the sender has none, or its map does not match the digest that it received. */
   readonly wantsMap?: boolean | undefined;
   readonly node: NodeDescription;
-  /** The level that the sender uses. Absent: the first. */
+  /** The level that the sender uses. Absent means the first level. */
   readonly level?: number | undefined;
   /** Addresses of all the nodes that the sender's cluster is to form from, sorted. */
   readonly join: readonly string[];
-  /** The settings behind the first map, in addition to the nodes: first nodes that disagree on them would compute different maps. */
+  /**
+   * The settings from which, together with the nodes, the first map is computed. Initial nodes that disagree on them would
+   * compute different maps.
+   */
   readonly settings: string;
   /** True in the dialling side's hello: the other side should answer with its own. */
   readonly wantsAnswer: boolean;
   /** Incarnation that the sender's map records for the receiver; '' when it records none. */
   readonly knownIncarnation: string;
-  /** The intended node, when the sender knows it: another one may have that address by now. */
+  /** The intended receiver, if the sender knows it. Another node may have taken over the address. */
   readonly to?: string | undefined;
   /** Why the receiver may not take part: another process has its id and its data. */
   readonly refusal?: string | undefined;
   readonly entryRefusal?: EntryRefusal | undefined;
-  /** Absent: the sender has not voted. */
+  /** Absent if the sender has not voted. */
   readonly vote?: FoundingVote | undefined;
-  /** Absent: the sender's version keeps no record of its starts. */
+  /** Absent if the sender's release keeps no record of its starts. */
   readonly starts?: StartLine | undefined;
-  /** Absent: the sender does not know the receiver yet, or its version does not keep this. */
+  /** Absent if the sender does not know the receiver yet, or its release does not record this. */
   readonly testimony?: Testimony | undefined;
 }
 
@@ -175,7 +184,7 @@ const isEntryRefusal = (value: unknown): value is EntryRefusal =>
   typeof value.address === 'string' &&
   typeof value.reason === 'string';
 
-/** Undefined when the bytes are not a hello. */
+/** Returns undefined if the bytes are not a hello. */
 export function decodeHello(bytes: Buffer): Hello | undefined {
   let parsed: unknown;
   try {

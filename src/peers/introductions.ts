@@ -6,13 +6,13 @@ import type { Env, Link, LinkCloseReason, Timer } from '../env/env.js';
 import type { FrameHeader } from './frame.js';
 import { PeerOutbox } from './outbox.js';
 
-/** A hello may be lost, or the other side may not have been ready for it: it is repeated on a new link after this time. */
+/** The interval after which a hello is repeated on a new link, since it may be lost or the other side may not have been ready. */
 const REPEAT_MS = 1000;
 
 export interface IntroductionsHost {
   readonly env: Env;
   header(): FrameHeader;
-  /** Sends a hello that requests an answer. */
+  /** Sends a hello that requests a response. */
   greet(outbox: PeerOutbox): void;
   receive(link: Link, frame: Buffer, address: string): void;
   /** A link to this address has ended, or did not open. */
@@ -31,7 +31,7 @@ interface Introduction {
 export class Introductions {
   readonly #host: IntroductionsHost;
   readonly #introductions = new Map<string, Introduction>();
-  /** Functions that end the requests without an answer. */
+  /** Functions that cancel the pending `ask` requests. */
   readonly #questions = new Set<() => void>();
   /** Addresses given to `keep` that have been greeted at least once. */
   readonly #reached = new Set<string>();
@@ -56,7 +56,7 @@ export class Introductions {
     }
   }
 
-  /** Has a hello ever been sent to this address, since `keep` named it? */
+  /** Returns whether a hello has been sent to this address since it was passed to `keep`. */
   hasReached(address: string): boolean {
     return this.#reached.has(address);
   }
@@ -67,8 +67,8 @@ export class Introductions {
   }
 
   /**
-   * Asks which node answers at an address. `done` gets the header of the answer, or undefined when there is none within the time.
-   * It is not called after `stop`.
+   * Asks which node listens at an address. `done` gets the header of the response, or undefined if none arrives within the
+   * timeout. It is not called after `stop`.
    */
   ask(address: string, timeoutMs: number, done: (answer: FrameHeader | undefined) => void): void {
     const { env } = this.#host;

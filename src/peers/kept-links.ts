@@ -1,15 +1,15 @@
 /**
- * Decides to which nodes links are kept: to every other node, unless some are named (`keep`). The others sleep: a message to one
- * of them opens a link, and an unused link is closed after a while.
+ * Decides which links stay open. By default that is the link to every other node; `keep` restricts it to some. The other peers
+ * sleep: a message to one of them opens a link, which is closed after it has been idle for a while.
  *
- * A node sends on the link that it has dialled itself, so two communicating nodes both have one, and both see whether it is used.
- * Regular news to all linked nodes (`NEWS`) do not count as use: otherwise no link would ever end.
+ * A node sends on the link that it has dialled itself, so two communicating nodes each have one, and both see whether it is used.
+ * Routine broadcasts to all linked nodes (`NEWS`) do not count as use, or no link would ever close.
  */
 import type { NodeId } from '../protocol/log-core.js';
 import { MESSAGE, type MessageKind } from './frame.js';
 import type { Peer } from './peer.js';
 
-/** A link ends after once or twice this time without use. */
+/** The interval between checks for idle links. A link is closed after one to two intervals without use. */
 const LOOK_MS = 15_000;
 
 const NEWS: ReadonlySet<MessageKind> = new Set([
@@ -22,7 +22,7 @@ const NEWS: ReadonlySet<MessageKind> = new Set([
 ]);
 
 export class KeptLinks {
-  /** Undefined: all. */
+  /** The nodes whose links stay open, or undefined for all nodes. */
   #kept: ReadonlySet<NodeId> | undefined;
   #nextLookMs = 0;
 
@@ -38,7 +38,7 @@ export class KeptLinks {
     return this.#kept?.has(node) ?? true;
   }
 
-  /** A message was sent to this peer, or received from it. False: that is not a reason to have a link. */
+  /** Records that a message was sent to or received from this peer. Returns whether this kind of message justifies a link. */
   use(peer: Peer, kind: MessageKind): boolean {
     if (this.#kept === undefined) return true;
     if (NEWS.has(kind)) return false;
@@ -46,12 +46,12 @@ export class KeptLinks {
     return true;
   }
 
-  /** Is there a reason to have a link to this peer? */
+  /** Returns whether a link to this peer is needed. */
   needs({ id, isUsed }: Pick<Peer, 'id' | 'isUsed'>): boolean {
     return isUsed || this.has(id);
   }
 
-  /** Peers whose links end now. */
+  /** Returns the peers whose idle links should be closed now. */
   unused(peers: Iterable<Peer>, nowMs: number): readonly Peer[] {
     if (this.#kept === undefined || nowMs < this.#nextLookMs) return [];
     this.#nextLookMs = nowMs + LOOK_MS;

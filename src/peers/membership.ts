@@ -1,9 +1,9 @@
 /**
- * Which nodes can be reached, as far as this node can tell: runs the membership core (`src/protocol/swim`) over the peer links,
+ * Tracks which nodes this node can reach. It runs the membership core (`src/protocol/swim`) over the peer links,
  * and combines it with the state of the links.
  *
- * - A member is dead when it has been missed and has not contradicted (the core), or at once when there is proof that its process
- *   is gone (the hub's `onPeerDead`). A closed link proves nothing about the member.
+ * - A member is dead when it is suspected and has not refuted that (the core decides), or at once when there is proof that its
+ *   process is gone (the hub's `onPeerDead`). A closed link proves nothing about the member.
  * - A member is reachable when there is a link to it, or none is kept, and it is not dead. A suspicion alone changes nothing:
  *   most suspects are alive.
  * - A process that has come back is pinged at once, and counts as alive from its first message on.
@@ -21,13 +21,13 @@ import type { LoadDigest, MemberState, SwimStatistics } from '../protocol/swim/t
 import { MESSAGE } from './frame.js';
 import type { PeerHub } from './peer-hub.js';
 
-/** The state of a member for people. */
+/** The state of a member, for display. */
 export interface MemberReport {
   readonly id: NodeId;
   readonly state: MemberState;
   readonly reachable: boolean;
   readonly incarnation: number;
-  /** For how long it has been in this state. */
+  /** How long the member has been in this state. */
   readonly stateAgeMs: number;
   readonly load: LoadDigest | undefined;
 }
@@ -40,9 +40,9 @@ export interface LivenessChange {
 
 export type MemberListener = (change: LivenessChange) => void;
 
-/** A member heard within this time need not be pinged. Between nodes that share groups heartbeats come more often. */
+/** A member heard from within this time need not be pinged. Nodes that share groups exchange heartbeats more often than this. */
 const HEARD_MS = 250;
-/** While no answer is expected a tick may wait for the next heartbeat of an idle node. */
+/** How long a tick may be delayed while no response is expected, so that it coincides with an idle node's next heartbeat. */
 const GRACE_MS = 210;
 
 export interface MembershipOptions {
@@ -53,7 +53,7 @@ export interface MembershipOptions {
     'beginMessage' | 'endMessage' | 'connected' | 'bootOf' | 'silentMs' | 'keepsLinkTo'
   >;
   readonly timing?: Partial<SwimTiming>;
-  /** Is this node idle? */
+  /** Returns whether this node is idle. */
   readonly isAtRest?: () => boolean;
 }
 
@@ -66,7 +66,7 @@ export class Membership {
   /** The last reported state of the other members. */
   #told = new Map<NodeId, LivenessChange>();
   readonly #reached = new Set<NodeId>();
-  /** The process from which each member's messages came. */
+  /** The boot id of the process from which each member's messages came. */
   #boots = new Map<NodeId, string>();
 
   constructor({ env, self, peers, timing, isAtRest }: MembershipOptions) {
@@ -113,7 +113,7 @@ export class Membership {
     this.#tell();
   }
 
-  /** When `tick` has something to do. While no answer is expected it comes with a heartbeat. */
+  /** Returns when `tick` is next due. While no response is expected, the tick is delayed to coincide with a heartbeat. */
   nextDueMs(): number {
     const deadlineMs = this.#core.nextDeadlineMs();
     return this.#core.isQuiet ? deadlineMs + GRACE_MS : deadlineMs;
@@ -128,14 +128,14 @@ export class Membership {
     if (this.#send()) this.#tell();
   }
 
-  /** A link to this peer has opened: whatever its known state was, it can now report its own. */
+  /** Probes a peer to which a link has opened, so that it can report its state, whatever was known before. */
   peerUp(peer: NodeId): void {
     this.#core.probe(peer, this.#env.clock.monotonicMs());
     this.#send();
     this.#tell();
   }
 
-  /** The process of this peer is certainly gone. If another one has already replaced it, that one is pinged. */
+  /** Handles proof that this peer's process is gone. If a new process has already replaced it, that one is pinged. */
   peerDead(peer: NodeId): void {
     const nowMs = this.#env.clock.monotonicMs();
     const lastBoot = this.#boots.get(peer);
@@ -148,20 +148,20 @@ export class Membership {
     this.#tell();
   }
 
-  /** Can this node be expected to answer requests? True for this node itself, false for unknown ones. */
+  /** Returns whether a node can be expected to respond to requests: true for this node itself, false for unknown nodes. */
   reachable(node: NodeId): boolean {
     if (node === this.#self) return true;
     const state = this.#core.stateOf(node);
     return state !== undefined && state !== 'dead' && this.#peers.connected(node);
   }
 
-  /** How long this member has been dead, as far as is known; 0: it is alive. */
+  /** Returns how long this member is known to have been dead, or 0 if it is not dead. */
   missingMs(node: NodeId): number {
     const sinceMs = this.#core.deadSinceMs(node);
     return sinceMs === undefined ? 0 : Math.max(1, this.#env.clock.monotonicMs() - sinceMs);
   }
 
-  /** Has each other member been reached since this node started, or turned out to be unreachable? */
+  /** Whether every other member has either been reached since this node started or turned out to be unreachable. */
   get hasTriedAll(): boolean {
     for (const { node, state } of this.#told.values())
       if (state === 'alive' && !this.#reached.has(node)) return false;
@@ -192,8 +192,8 @@ export class Membership {
   }
 
   /**
-   * The listener is called for every change of another member's state or reachability, possibly from within the call that showed
-   * it. It does not get the present state: members count as unreachable until a change.
+   * Registers a listener for every change of another member's state or reachability. It may be called synchronously from the call
+   * that revealed the change. It does not get the current state: members count as unreachable until a change is reported.
    */
   onChange(listener: MemberListener): void {
     this.#listeners.push(listener);
@@ -203,7 +203,7 @@ export class Membership {
     return this.#core.statistics();
   }
 
-  /** True when a member's state has changed. */
+  /** Sends the core's pending messages. Returns whether a member's state has changed. */
   #send(): boolean {
     if (!this.#core.hasEffects()) return false;
     const { messages, events } = this.#core.takeEffects();

@@ -1,11 +1,11 @@
 /**
- * The messages that wait to be sent to one peer. They are encoded directly into the frame of the present turn; `flush` sends it.
- * A message too large for a frame is cut into pieces that are sent one by one between the frames, so that heartbeats can pass.
- * Lanes (kind and group) take turns with their pieces: a large answer to a read does not hold up large entries of the log.
+ * The messages that wait to be sent to one peer. They are encoded directly into the frame of the current loop iteration; `flush`
+ * sends it. A message too large for a frame is split into chunks that are sent one by one between the frames, so that heartbeats
+ * can pass. Lanes (kind and group) send their chunks round-robin, so a large read response does not hold up large log entries.
  *
  * Invariants:
- * - messages of one lane arrive in the order in which they were written: a message whose lane has waiting pieces queues behind
- *   them. Large messages without an order have lanes of their own, in which no other waits;
+ * - messages of one lane arrive in the order in which they were written: a message whose lane has pending chunks queues behind
+ *   them. Large unordered messages have separate lanes, so no other message waits behind them;
  * - the queue is bounded: past `LIMITS.maxPeerQueueBytes` new messages are dropped, which every protocol above tolerates.
  */
 import { ByteReader, ByteWriter } from '../base/bytes.js';
@@ -30,27 +30,27 @@ interface LargeMessage {
   readonly lengthBytes: number;
   readonly id: number;
   sentBytes: number;
-  /** Beginning of the next piece: a part, and a position in it. */
+  /** The start of the next chunk: the index of a part, and an offset in it. */
   part: number;
   partSentBytes: number;
 }
 
-/** A frame is sent early when a turn has gathered this much. */
+/** A frame is sent early once a loop iteration has accumulated this many bytes. */
 const FRAME_FULL_BYTES = 4 * LIMITS.maxFrameBytes;
 
-/** Room for the header of a piece in its frame. */
+/** Bytes reserved for the headers in a chunk's frame. */
 const PIECE_HEAD_BYTES = 512;
 
 const NO_BYTES = Buffer.alloc(0);
 
-/** Stands for a link that is being opened: nothing is written to it. */
+/** A placeholder for a link that is being opened. Nothing is written to it. */
 const LINK_TO_COME: Link = {
   remoteAddress: '',
   send: () => false,
   close: () => {},
 };
 
-/** A kind is a byte in a frame. */
+/** The number of possible message kinds, since a kind is encoded as one byte. */
 const KINDS = 256;
 const laneOf = (kind: MessageKind, group: number): number => group * KINDS + kind;
 const unorderedLaneOf = (kind: MessageKind, group: number): number => -1 - laneOf(kind, group);
@@ -62,10 +62,10 @@ export class PeerOutbox {
   #header: Buffer = NO_BYTES;
   readonly #frame = new ByteWriter(4096);
   #headerBytes = 0;
-  /** By lane; the next piece comes from the first lane. */
+  /** Queued large messages by lane. The next chunk comes from the first lane. */
   readonly #large = new Map<number, LargeMessage[]>();
   #largeBytes = 0;
-  /** Finished frames that the link had no room for. */
+  /** Finished frames that are held back by backpressure from the link. */
   #waiting: Buffer[] = [];
   #waitingBytes = 0;
   #nextId = 1;
@@ -83,7 +83,7 @@ export class PeerOutbox {
     this.#currentHeader = header;
   }
 
-  /** True when a link is there to send on. */
+  /** Whether there is a link to send on. */
   get connected(): boolean {
     return this.#link !== undefined;
   }
@@ -94,13 +94,13 @@ export class PeerOutbox {
     this.#link = link;
   }
 
-  /** A link is being opened: messages wait for it. */
+  /** Queues messages until the link that is being opened is ready. */
   awaitLink(): void {
     this.attach(LINK_TO_COME);
     this.#blocked = true;
   }
 
-  /** The expected link has opened. */
+  /** Starts sending on the link that `awaitLink` waited for. */
   linkOpened(link: Link): void {
     this.#link = link;
     this.onDrain();
@@ -121,7 +121,7 @@ export class PeerOutbox {
     return this.#frame.lengthBytes + this.#largeBytes + this.#waitingBytes;
   }
 
-  /** Do messages of earlier turns wait for room in the link? */
+  /** Whether messages from earlier loop iterations are held back by backpressure. */
   get isHeldUp(): boolean {
     return this.#largeBytes + this.#waitingBytes > 0;
   }
@@ -151,8 +151,8 @@ export class PeerOutbox {
   }
 
   /**
-   * `ordered` false: the message and others of its kind and group may overtake each other. False: there was no room, and the
-   * message is dropped.
+   * Ends the open message. If `ordered` is false, it may be reordered with others of its kind and group. Returns false if the
+   * message was dropped because there is no link or the queue is full.
    */
   end(ordered = true): boolean {
     const bodyStart = this.#openPosition + 4;
@@ -165,7 +165,7 @@ export class PeerOutbox {
     const lane = ordered
       ? laneOf(this.#openKind, this.#openGroup)
       : unorderedLaneOf(this.#openKind, this.#openGroup);
-    // A node that does not know this one yet accepts its hello, but no pieces. The map in it is always far smaller than
+    // A node that does not know this one yet accepts its hello, but no chunks. The map in a hello is always far smaller than
     // `maxPeerMessageBytes`.
     const isWhole = this.#openKind === MESSAGE.hello;
     if (!isWhole && (bodyBytes > LIMITS.maxFrameBytes || (ordered && this.#large.has(lane)))) {
@@ -178,8 +178,8 @@ export class PeerOutbox {
   }
 
   /**
-   * A large message whose body is given in parts. They are not copied, so that a payload for several peers exists only once: they
-   * must not change any more. `ordered` as for `end`. False: there was no room, and the message is dropped.
+   * Queues a large message whose body is given in parts. The parts are not copied, so that a payload for several peers exists
+   * only once, and must not change afterwards. `ordered` and the return value are as for `end`.
    */
   sendLarge(kind: MessageKind, group: number, parts: readonly Buffer[], ordered = true): boolean {
     const lengthBytes = lengthOf(parts);
@@ -253,12 +253,12 @@ export class PeerOutbox {
     if (!link.send(frame)) this.#blocked = true;
   }
 
-  /** Is there anything for `flush` to send? */
+  /** Whether `flush` has anything to send. */
   get isGathering(): boolean {
     return this.#frame.lengthBytes > this.#headerBytes || (this.#large.size > 0 && !this.#blocked);
   }
 
-  /** Sends everything gathered in this turn, then pieces of large messages while the link accepts them. */
+  /** Sends everything accumulated in this loop iteration, then chunks of large messages while the link accepts them. */
   flush(): void {
     this.#closeFrame();
     while (!this.#blocked && this.#large.size > 0) this.#sendPiece();
@@ -292,7 +292,7 @@ export class PeerOutbox {
       waiting.shift();
       this.#largeBytes -= message.lengthBytes;
     }
-    // The other lanes get their turn before this one.
+    // Move this lane to the back, so that the other lanes go first.
     if (waiting.length > 0) this.#large.set(lane, waiting);
     this.#write(writer.view());
   }
@@ -321,19 +321,19 @@ function writeBody(writer: ByteWriter, message: LargeMessage, sizeBytes: number)
   }
 }
 
-/** A large message whose pieces have partly arrived. */
+/** A large message of which some chunks have arrived. */
 interface Assembly {
   readonly body: Buffer;
   receivedBytes: number;
 }
 
-/** Assembles the pieces of large messages from one peer. A missing or foreign piece drops the message. */
+/** Reassembles large messages from one peer's chunks. A missing or mismatched chunk drops the message. */
 export class PieceAssembler {
-  /** By the message's id, in the order in which they were begun. */
+  /** Incomplete messages by id, oldest first. */
   readonly #assemblies = new Map<number, Assembly>();
   #reservedBytes = 0;
 
-  /** Returns the whole message with its last piece. */
+  /** Adds a chunk. Returns the whole message if this was its last chunk. */
   add(piece: Buffer): { readonly kind: MessageKind; readonly body: Buffer } | undefined {
     const reader = new ByteReader(piece);
     const id = reader.varint();
@@ -361,7 +361,7 @@ export class PieceAssembler {
   #begin(id: number, totalBytes: number): void {
     this.#drop(id);
     if (totalBytes > LIMITS.maxPeerQueueBytes) return;
-    // A sender has no more in flight than its queue holds: if this message does not fit, the oldest ones have lost a piece.
+    // A sender has no more in flight than its queue holds, so if this message does not fit, the oldest ones have lost a chunk.
     for (const oldest of this.#assemblies.keys()) {
       if (this.#reservedBytes + totalBytes <= LIMITS.maxPeerQueueBytes) break;
       this.#drop(oldest);

@@ -1,7 +1,7 @@
 /**
- * The links to all peers: dials each one, introduces this node, sends the outboxes once a turn, and passes received messages to
- * their handler. A node sends on dialled links and listens on accepted ones, so there is one stream in each direction between two
- * nodes.
+ * The links to all peers: dials each one, introduces this node, sends the outboxes once per loop iteration, and passes received
+ * messages to their handler. A node sends on dialled links and listens on accepted ones, so there is one stream in each direction
+ * between two nodes.
  *
  * Invariants:
  * - a frame is accepted only from a connection whose certificate names its sender, where connections have certificates;
@@ -49,36 +49,42 @@ const BOOT = /^[0-9a-f]{16}$/;
 export interface PeerHandlers {
   /** The hello to send when a link to `peer` opens (undefined: a node not known yet). */
   hello(peer: NodeId | undefined, wantsAnswer: boolean): Hello;
-  /** The map in `hello`; '': none. */
+  /** Returns the encoded map that `hello` includes, or '' if there is none. */
   helloMap(): string;
   /**
-   * A hello has arrived. False: the sender is not a member, and its link is closed. `speaks`: it comes from the process that
-   * represents the peer, and that takes part in the cluster.
+   * Handles a hello. Returns false if the sender is not a member, which closes its link. `speaks` is true if the hello comes from
+   * the process that represents the peer and takes part in the cluster.
    */
   onHello(hello: Hello, speaks: boolean): boolean;
-  /** Any hello has arrived, possibly without the map that `onHello` needs. */
+  /** Called for every hello, even one without the map that `onHello` needs. */
   onIntroduced?(node: Hello['node'], speaks: boolean): void;
   /** No node can be reached at this address now; it is tried again. */
   onUnreachable?(address: string): void;
-  /** Does the map have this node with this incarnation? */
+  /** Returns whether the map has this node with this incarnation. */
   knows(node: NodeId, incarnation: string): boolean;
   onMessage(from: NodeId, kind: MessageKind, group: number, body: Buffer): void;
   /** A frame showed that its sender has a newer map. */
   onNewerEpoch(from: NodeId, epoch: number): void;
-  /** A frame is of a higher level than this node's. False: the node cannot follow, and the frame is dropped. */
+  /**
+   * Called when a frame has a higher level than this node. Returns false if the node cannot move to that level, which drops the
+   * frame.
+   */
   onHigherLevel?(from: NodeId, level: number): boolean;
   onPeerUp(node: NodeId): void;
   /** The link to this peer has ended: messages sent on it may be lost. */
   onPeerDown?(node: NodeId): void;
   /** The process of this peer is certainly gone. */
   onPeerDead(node: NodeId): void;
-  /** How long others have missed a peer to which no link is kept; 0: it is alive. Absent: all are alive. */
+  /**
+   * Returns how long other nodes have missed a peer to which no link is kept, or 0 if it is alive. If absent, all peers count as
+   * alive.
+   */
   missingMs?(node: NodeId): number;
   /** The set of linked peers has changed. */
   onLinksChanged?(): void;
-  /** This peer has not been reached for a while; reported once until it has been. */
+  /** This peer has been unreachable for a while. It is not reported again until the peer has been reached. */
   onPeerUnreached?(node: NodeId, problem: string): void;
-  /** The link to this peer does not work: messages to it go through another node now; undefined: no longer. */
+  /** Messages to this peer now go through `relay`, because the direct link does not work. An undefined `relay` ends the detour. */
   onDetour?(node: NodeId, relay: NodeId | undefined): void;
   /** This peer answers at another address than the one in the map. */
   onPeerMoved?(node: NodeId, address: string, mapAddress: string): void;
@@ -86,9 +92,9 @@ export interface PeerHandlers {
   onRivalRefused?(node: NodeId, address: string | undefined): void;
   /** A sender claims to be this node, but its certificate does not match; it may try repeatedly. */
   onImpostor?(node: NodeId, address: string): void;
-  /** A node of another version of Quoin was refused; it tries repeatedly. */
+  /** A node that runs another version of Quoin was rejected. It will keep retrying. */
   onOtherVersion?(address: string, frameVersion: number): void;
-  /** A peer refuses this process: another one has its id and its data, and was there before. */
+  /** A peer rejects this process, because an earlier process with the same id and data is running. */
   onRefused?(by: NodeId, reason: string): void;
 }
 
@@ -104,7 +110,7 @@ interface Known {
 }
 
 interface HelloDetails extends Pick<Hello, 'refusal' | 'wantsMap'> {
-  /** Default: only its digest. */
+  /** Whether to send the whole map or, by default, only its digest. */
   readonly map?: 'whole' | 'digest';
 }
 
@@ -134,7 +140,7 @@ export class PeerHub {
   readonly #relays: Relays;
   readonly #links = new KeptLinks();
   readonly #helloMap: HelloMap;
-  /** Further addresses for peers that do not answer at the map's addresses. */
+  /** Fallback addresses for peers that do not respond at their addresses in the map. */
   #elsewhere: readonly string[] = [];
   readonly #accepted = new Set<Link>();
   #header: FrameHeader;
@@ -188,7 +194,7 @@ export class PeerHub {
     };
   }
 
-  /** Sets the level for all further messages. Frames that have begun name the level before, so they are sent first. */
+  /** Sets the level for all further messages. Frames already begun carry the previous level, so they are sent first. */
   levelRises(level: number): void {
     this.flush();
     this.#header = { ...this.#header, level };
@@ -199,12 +205,12 @@ export class PeerHub {
     this.#introductions.keep(addresses);
   }
 
-  /** Asks which node answers at an address. `done` gets undefined when none does within some seconds. */
+  /** Asks which node listens at an address. `done` gets undefined if none responds within a few seconds. */
   ask(address: string, done: (answer: FrameHeader | undefined) => void): void {
     this.#introductions.ask(address, ANSWER_TIMEOUT_MS, done);
   }
 
-  /** Keeps links only to these peers, and opens others when they are used; undefined: keeps links to all. */
+  /** Keeps links open only to these peers, and opens others on demand. With undefined, keeps links to all peers. */
   keepLinksTo(nodes: readonly NodeId[] | undefined): void {
     this.#links.keep(nodes);
     for (const { peer } of this.#peers.values())
@@ -216,7 +222,7 @@ export class PeerHub {
     return this.#links.has(node);
   }
 
-  /** Sets the peers. `elsewhere`: addresses to try when some do not answer at their own. */
+  /** Sets the peers. `elsewhere` lists fallback addresses to try when a peer does not respond at its own. */
   setPeers(
     nodes: readonly { readonly id: NodeId; readonly grpc: string }[],
     elsewhere: readonly string[] = [],
@@ -241,7 +247,7 @@ export class PeerHub {
     }
   }
 
-  /** To be called regularly: finds ways around links that do not work, and closes unused links. */
+  /** Finds relays for links that do not work, and closes idle links. Must be called regularly. */
   tick(nowMs: number): void {
     this.#relays.tick(nowMs);
     const unused = this.#links.unused(
@@ -255,11 +261,11 @@ export class PeerHub {
     if (unused.length > 0) this.#handlers.onLinksChanged?.();
   }
 
-  /** `isAwaited`: there is a message for it. */
+  /** Opens the link to a sleeping peer. `isAwaited` is true if a message is waiting for it. */
   #wake(peer: Peer, isAwaited: boolean): void {
     const isThere = this.#missingMs(peer.id) === 0;
     const known = this.#peers.get(peer.id);
-    // The peer was not silent: there was nothing to send.
+    // The time asleep does not count as silence, since the peer had nothing to send.
     if (isThere && known !== undefined) {
       known.speaker.heardAtMs = this.#env.clock.monotonicMs();
       known.deliveredAtMs = known.speaker.heardAtMs;
@@ -287,7 +293,7 @@ export class PeerHub {
     return this.#peers.get(node)?.speaker.boot ?? '';
   }
 
-  /** The newest epoch that a peer has shown. */
+  /** Returns the newest epoch seen in a peer's frames. */
   epochOf(node: NodeId): number {
     return this.#peers.get(node)?.epoch ?? 0;
   }
@@ -300,8 +306,8 @@ export class PeerHub {
   }
 
   /**
-   * Time since this peer last delivered a frame in the way that its messages take. Answers to hellos come back on the link that
-   * this node has opened: they show that the peer is alive, but not that its messages arrive.
+   * Returns the time since this peer last delivered a frame over the path that its messages take. Responses to hellos do not
+   * count: they come back on the link that this node opened, and show that the peer is alive, but not that its messages arrive.
    */
   undeliveredMs(node: NodeId): number {
     const known = this.#peers.get(node);
@@ -309,7 +315,7 @@ export class PeerHub {
     return this.#env.clock.monotonicMs() - known.deliveredAtMs;
   }
 
-  /** Has this process ever sent a hello to this address? */
+  /** Returns whether this process has ever sent a hello to this address. */
   hasReached(address: string): boolean {
     return this.#introductions.hasReached(address);
   }
@@ -324,12 +330,12 @@ export class PeerHub {
     return [...this.#peers.keys()];
   }
 
-  /** Peers to which links exist or are being opened: regular news are sent to them. */
+  /** Returns the peers whose links are open or being opened. Routine broadcasts go to them. */
   linkedIds(): NodeId[] {
     return this.peerIds().filter((id) => this.#peers.get(id)?.peer.isAsleep === false);
   }
 
-  /** Can messages be sent to this peer? A link that was closed for lack of use is opened then. */
+  /** Returns whether messages can be sent to this peer. A link that was closed as idle is reopened on sending. */
   connected(node: NodeId): boolean {
     const peer = this.#peers.get(node)?.peer;
     if (peer === undefined) return false;
@@ -348,20 +354,20 @@ export class PeerHub {
     return `${problem}${elsewhere.join('')}`;
   }
 
-  /** Sends a hello to a peer, which may no longer know this node, and requests an answer. */
+  /** Sends a hello to a peer, which may no longer know this node, and requests a response. */
   greet(peer: NodeId): void {
     const outbox = this.#outboxTo(peer, MESSAGE.hello);
     if (outbox !== undefined) this.#sayHello(outbox, peer, true);
   }
 
-  /** Starts a message to a peer: write its body, then call `endMessage`. Undefined: the peer cannot be reached now. */
+  /** Starts a message to a peer: write its body, then call `endMessage`. Returns undefined if the peer cannot be reached now. */
   beginMessage(to: NodeId, kind: MessageKind, group: number): ByteWriter | undefined {
     const writer = this.#outboxTo(to, kind)?.begin(kind, group);
     if (writer !== undefined) writer.level = levelOf(this.#header);
     return writer;
   }
 
-  /** Undefined: the peer cannot be reached now, or the cluster has not reached the level of this kind. */
+  /** Returns undefined if the peer cannot be reached now, or the cluster has not reached the level of this message kind. */
   #outboxTo(to: NodeId, kind: MessageKind): PeerOutbox | undefined {
     const peer = this.#peers.get(to)?.peer;
     if (peer === undefined || (MESSAGE_LEVELS[kind] ?? FIRST_LEVEL) > levelOf(this.#header)) return undefined;
@@ -370,12 +376,15 @@ export class PeerHub {
     return peer.outbox.connected ? peer.outbox : undefined;
   }
 
-  /** `ordered` false: the message may overtake others, and be overtaken. False: there was no room, and the message is dropped. */
+  /**
+   * Ends the open message. If `ordered` is false, it may be reordered with others. Returns false if it was dropped, as when the
+   * queue is full.
+   */
   endMessage(to: NodeId, ordered = true): boolean {
     return this.#peers.get(to)?.peer.outbox.end(ordered) ?? false;
   }
 
-  /** Sends a message with a complete body. False when the peer cannot be reached now, or there is no room. */
+  /** Sends a message with a complete body. Returns false if the peer cannot be reached now or its queue is full. */
   sendMessage(to: NodeId, kind: MessageKind, group: number, body: Uint8Array): boolean {
     const writer = this.beginMessage(to, kind, group);
     if (writer === undefined) return false;
@@ -398,13 +407,13 @@ export class PeerHub {
     return this.#peers.get(node)?.peer.outbox.bytesSent ?? 0;
   }
 
-  /** Is there anything for `flush` to send? */
+  /** Whether `flush` has anything to send. */
   get isGathering(): boolean {
     for (const { peer } of this.#peers.values()) if (peer.outbox.isGathering) return true;
     return false;
   }
 
-  /** Sends everything gathered in this turn. */
+  /** Sends everything accumulated in this loop iteration. */
   flush(): void {
     for (const { peer } of this.#peers.values()) peer.outbox.flush();
   }
@@ -463,14 +472,17 @@ export class PeerHub {
     if (this.#links.has(id)) peer.wake();
   }
 
-  /** A peer may have moved at the same time as others, so that the map could not follow: it is searched for at the configured addresses. */
+  /**
+   * Looks for missing peers at the configured addresses. Several peers may have moved at once, so that the map could not be
+   * updated.
+   */
   #lookElsewhere(): void {
     if (this.#elsewhere.length === 0 || this.#closed) return;
     const isMissing = [...this.#peers.values()].some(({ peer }) => peer.problem !== undefined);
     this.#introductions.keep(isMissing ? this.#elsewhere : []);
   }
 
-  /** The process that represents a peer listens at this address. */
+  /** Records that the process that represents a peer listens at this address. */
   #found(id: NodeId, address: string): void {
     const known = this.#peers.get(id);
     if (known === undefined || address === known.peer.address || parseAddress(address) === undefined) return;
@@ -532,7 +544,7 @@ export class PeerHub {
     else dialled.hangUp();
   }
 
-  /** A sender without a cluster may be a peer that has lost its directory. */
+  /** A sender without a cluster tag does not count as foreign: it may be a peer that has lost its data directory. */
   #isOfOtherCluster({ clusterTag }: FrameHeader): boolean {
     return clusterTag !== 0 && clusterTag !== this.#header.clusterTag;
   }
@@ -554,7 +566,7 @@ export class PeerHub {
       }
       const belongs = this.#belongs(header, source);
       if (dialled !== undefined && (header.from !== dialled.id || this.#isOfOtherCluster(header))) {
-        // The address now belongs to another node, which is found in this way, or to another cluster.
+        // The address now belongs to another cluster, or to another node, whose new address this reveals.
         if (belongs) this.#found(header.from, dialled.address);
         dialled.hangUp();
         return;
@@ -572,7 +584,7 @@ export class PeerHub {
           if (whole !== undefined) this.#take(header.from, whole.kind, group, whole.body, source);
         }
       });
-      // The assembler has copied them.
+      // The assembler has copied the chunks, so the buffer can be reused.
       if (hasPiecesOnly) returnFrameBuffer(frame);
       if (belongs && header.epoch > this.#header.epoch)
         this.#handlers.onNewerEpoch(header.from, header.epoch);
@@ -602,13 +614,13 @@ export class PeerHub {
     else this.#relays.receive(from, source.link, body);
   }
 
-  /** Each side of a conversation uses a link of its own. */
+  /** Wakes the link to a peer that has sent a message, because each side sends on its own link. */
   #noteHeard(from: NodeId, kind: MessageKind): void {
     const peer = this.#peers.get(from)?.peer;
     if (peer !== undefined && this.#links.use(peer, kind) && peer.isAsleep) this.#wake(peer, true);
   }
 
-  /** Does this frame come from the process that represents a peer? */
+  /** Returns whether this frame comes from the process that represents a peer. */
   #belongs(header: FrameHeader, { link, assembler, isRelayed }: Source): boolean {
     const known = this.#peers.get(header.from);
     if (known === undefined || header.clusterTag !== this.#header.clusterTag || header.clusterTag === 0)
@@ -619,7 +631,7 @@ export class PeerHub {
       throw new DecodeError('a boot number is 16 lower-case hex digits');
     if (!known.speaker.accepts(header, assembler === undefined || isRelayed === true ? undefined : link))
       return false;
-    // A suspicion remains: this frame may have been sent before the process died.
+    // This does not clear a suspicion: the frame may have been sent before the process died.
     if (header.epoch > known.epoch) known.epoch = header.epoch;
     if (header.epoch > this.newestEpoch) this.newestEpoch = header.epoch;
     if (assembler !== undefined) known.deliveredAtMs = known.speaker.heardAtMs;
@@ -629,7 +641,7 @@ export class PeerHub {
     return true;
   }
 
-  /** False: the sender is not a member, or wants another node; the link is closed. */
+  /** Handles a hello. Closes the link and returns false if the sender is not a member or meant to reach another node. */
   #receiveHello(body: Buffer, header: FrameHeader, belongs: boolean, source: Source): boolean {
     const { link, address } = source;
     const said = decodeHello(body);
@@ -659,7 +671,7 @@ export class PeerHub {
     const known = this.#peers.get(from);
     if (known === undefined) return;
     known.speaker.noteRivalAddress(boot, hello.node.grpc);
-    // A sender that only asks takes no part yet, and has no cluster.
+    // A sender that is only probing does not take part yet, and sends no cluster tag.
     if (clusterTag === this.#header.clusterTag) known.earlyHello = { boot, hello };
   }
 

@@ -1,10 +1,10 @@
 /**
  * The link that this node dials to one peer: which addresses it tries, how often, and what the outcome shows about the peer.
  *
- * A peer has the address of the cluster map, and others at which it has been found: it may have moved, and the map follows only
- * when a majority can decide. One address is tried after the other until a link opens.
+ * A peer has its address in the cluster map, plus others at which it has been found: it may have moved, and the map is updated
+ * only when a majority can decide. The addresses are tried one by one until a link opens.
  *
- * A peer to which no link is kept sleeps: a message to it opens a link, and waits meanwhile.
+ * A peer to which no link is kept sleeps: a message to it opens a link, and is queued until the link is open.
  *
  * Invariant: a peer is declared dead only on evidence that its process is gone: an open link broke, and the next dial to the same
  * address was refused.
@@ -20,7 +20,7 @@ const REPORTED_AFTER_MS = 5000;
 /** Addresses kept for one peer, including the map's. */
 const MAX_ADDRESSES = 4;
 
-/** The outcome of a dial for people. */
+/** A human-readable description of each dial outcome. */
 export const OUTCOMES: Readonly<Record<LinkCloseReason, string>> = {
   refused: 'nothing listens there',
   closed: 'another process listens there',
@@ -41,7 +41,7 @@ export interface PeerEvents {
   failed(peer: Peer): void;
   /** The process that had been reached is certainly gone. */
   dead(peer: Peer): void;
-  /** The peer has not been reached for a while; reported once until it has been. */
+  /** The peer has been unreachable for a while. It is not reported again until the peer has been reached. */
   unreached(peer: Peer): void;
 }
 
@@ -50,21 +50,21 @@ export class Peer {
   readonly outbox: PeerOutbox;
   readonly #env: Env;
   readonly #events: PeerEvents;
-  /** The map's address first. */
+  /** The known addresses of the peer, starting with the one in the map. */
   #addresses: string[];
-  /** Address of the present link, or of the latest dial. */
+  /** The address of the current link, or of the latest dial. */
   #address: string;
   #link: Link | undefined;
-  /** Replaces the link while that does not work. */
+  /** The relayed link that is used while the direct one does not work. */
   #detour: Link | undefined;
   #open = false;
   #isAsleep = true;
-  /** Has either side sent a message since the last check? */
+  /** Whether either side has sent a message since the last idle check. */
   isUsed = false;
   /** A message waits for the link that is being opened. */
   #isAwaited = false;
   #openedAtMs = 0;
-  /** Address at which an open link broke, until another one has opened. */
+  /** The address at which an open link broke. Cleared when another link opens. */
   #suspectedAt: string | undefined;
   #redialMs = FIRST_REDIAL_MS;
   #redialTimer: Timer | undefined;
@@ -88,7 +88,7 @@ export class Peer {
     return this.#open;
   }
 
-  /** Does it have no link because there are no messages? */
+  /** Whether the peer has no link because there is no traffic. */
   get isAsleep(): boolean {
     return this.#isAsleep;
   }
@@ -98,7 +98,7 @@ export class Peer {
     return this.#link;
   }
 
-  /** Sends through another link from now on; undefined: through its own. */
+  /** Sends through the given link from now on, or through the direct link if it is undefined. */
   detour(link: Link | undefined): void {
     this.#isAwaited = false;
     this.#detour = link;
@@ -107,7 +107,7 @@ export class Peer {
     else this.outbox.attach(present);
   }
 
-  /** Address of the present link, or of the latest dial. */
+  /** The address of the current link, or of the latest dial. */
   get address(): string {
     return this.#address;
   }
@@ -117,13 +117,16 @@ export class Peer {
     return this.#addresses[0]!;
   }
 
-  /** Why the peer cannot be reached, for people; undefined while it can, or has not failed yet. */
+  /** A human-readable reason why the peer cannot be reached. Undefined while it can be reached, or no dial has failed yet. */
   get problem(): string | undefined {
     if (this.#open || this.#outcomes.size === 0) return undefined;
     return [...this.#outcomes].map(([address, reason]) => `${address}: ${OUTCOMES[reason]}`).join('; ');
   }
 
-  /** The map has a new address for the peer. `provenSinceMs`: since when the present process is known; a link opened later leads to it. */
+  /**
+   * Applies the peer's new address from the map. `provenSinceMs` is the time since which the peer's current process is known; a
+   * link opened after that leads to this process and is kept.
+   */
   move(address: string, provenSinceMs: number | undefined): void {
     if (address === this.mapAddress) return;
     const kept = this.#addresses.slice(1).filter((other) => other !== address);
@@ -135,8 +138,8 @@ export class Peer {
   }
 
   /**
-   * The peer was found at this address. `sinceMs`: since when the present process is known; a link opened later leads to it. True
-   * when it is dialled there because of that.
+   * Records that the peer was found at this address. `sinceMs` is the time since which the peer's current process is known; a
+   * link opened after that leads to this process and is kept. Returns whether the peer is now dialled at the new address.
    */
   foundAt(address: string, sinceMs: number): boolean {
     if (!this.#addresses.includes(address)) {
@@ -149,14 +152,14 @@ export class Peer {
     return true;
   }
 
-  /** The peer is alive: does not wait for the back-off before it is dialled. */
+  /** Redials at once, skipping the back-off, because the peer has shown that it is alive. */
   heard(): void {
     if (this.#open || this.#redialTimer === undefined || this.#redialMs <= FIRST_REDIAL_MS) return;
     this.#redialMs = FIRST_REDIAL_MS;
     this.dial();
   }
 
-  /** Opens a link. `isAwaited`: the peer is known to be alive, and messages to it wait for the link. */
+  /** Opens a link. If `isAwaited`, the peer is known to be alive, and messages to it are queued until the link is open. */
   wake(isAwaited = false): void {
     if (!this.#isAsleep) return;
     this.#isAsleep = false;
@@ -165,7 +168,7 @@ export class Peer {
     this.dial();
   }
 
-  /** Closes the link, or stops opening one. No message may wait for it. */
+  /** Closes the link, or stops opening one. No messages may be queued for it. */
   sleep(): void {
     this.#isAsleep = true;
     this.#isAwaited = false;
@@ -199,7 +202,7 @@ export class Peer {
         this.#suspectedAt = undefined;
         this.#detour = undefined;
         if (this.#isAwaited) {
-          // Nothing was lost, so this is not reported.
+          // No message was lost, so no `opened` event is needed.
           this.#isAwaited = false;
           this.outbox.linkOpened(link);
           return;
@@ -216,7 +219,7 @@ export class Peer {
     this.#link = link;
   }
 
-  /** The node is no longer a peer. */
+  /** Closes the link permanently, because the node is no longer a peer. */
   forget(): void {
     this.#forgotten = true;
     this.#redialTimer?.cancel();
@@ -225,7 +228,7 @@ export class Peer {
     this.#open = false;
   }
 
-  /** Closes the present link, which does not lead to this peer. */
+  /** Closes the current link, because it does not lead to this peer. */
   hangUp(): void {
     const link = this.#link;
     link?.close();
@@ -262,7 +265,8 @@ export class Peer {
         this.dial();
         return;
       }
-      // A peer that accepts each link and closes it at once, because it refuses to communicate with this node, is not dialled endlessly.
+      // A short-lived link falls through to the back-off. Otherwise a peer that rejects this node, by closing each link at once,
+      // would be redialled in a tight loop.
     } else if (this.#suspectedAt === this.#address && reason === 'refused') {
       this.#suspectedAt = undefined;
       this.#events.dead(this);

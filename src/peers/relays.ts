@@ -1,5 +1,5 @@
 /**
- * Ways around a broken link: where two nodes cannot reach each other, their frames go through a third one that reaches both. To
+ * Routes around broken links. When two nodes cannot reach each other, their frames go through a third one that reaches both. To
  * all layers above the link seems to work, so the group of such a node keeps all its members.
  *
  * Each node tells its peers twice a second which nodes it hears. A link is sound when the other side reports that it hears this
@@ -7,7 +7,7 @@
  *
  * Invariants:
  * - a frame takes one detour at most: a relay passes it only to its target, over a link of its own, or drops it;
- * - the queue in a relay for one target is bounded, and frames that do not fit are lost, like any others.
+ * - a relay's queue for each target is bounded, and frames that do not fit are lost, like any others.
  */
 import { ByteReader } from '../base/bytes.js';
 import { type Codec, decode, encode, flag, listOf, record, text } from '../base/codec.js';
@@ -21,7 +21,7 @@ import type { Peer } from './peer.js';
 const TELL_INTERVAL_MS = 500;
 /** A link is sound for this time after the other side has reported that it hears this node. */
 const SOUND_MS = 2000;
-/** A detour is taken later: by then no node still reports a process that has ended as reachable. */
+/** A detour is taken only after this much silence, by which time no node still reports a dead process as reachable. */
 const DETOUR_AFTER_MS = 3000;
 
 /** The parts of a peer that are needed here. */
@@ -30,14 +30,14 @@ type LinkedPeer = Pick<Peer, 'id' | 'address' | 'open' | 'link' | 'outbox' | 'de
 /** A peer's latest report about its links. */
 interface Reach {
   readonly encoded: Buffer;
-  /** Nodes that it reaches both ways. */
+  /** The nodes that the peer reaches in both directions. */
   readonly nodes: ReadonlySet<NodeId>;
   readonly hearsUs: boolean;
 }
 
 const NO_REACH: Reach = { encoded: Buffer.alloc(0), nodes: new Set(), hearsUs: false };
 
-/** Whom the sender of a `reach` hears. `isSound`: that node hears the sender too. */
+/** The nodes that the sender of a `reach` message hears. `isSound` is true if that node hears the sender too. */
 const heardNodes: Codec<readonly { readonly node: NodeId; readonly isSound: boolean }[]> = listOf(
   record({ node: text, isSound: flag }),
 );
@@ -63,7 +63,7 @@ interface Sight {
   sentBytes: number;
   movedAtMs: number;
   reach: Reach;
-  /** Time of that report. */
+  /** When the `reach` report arrived. */
   toldAtMs: number;
   /** When the link was last seen to work, noted at the moment when it looked broken. */
   doubtedSinceMs: number | undefined;
@@ -74,11 +74,14 @@ export interface RelaysHost {
   readonly self: NodeId;
   monotonicMs(): number;
   header(): FrameHeader;
-  /** Is there a reason to have a link to this peer? */
+  /** Returns whether a link to this peer is needed. */
   needs(peer: LinkedPeer): boolean;
   /** A frame has arrived by a detour, over this link. */
   receive(frame: Buffer, link: Link, assembler: PieceAssembler): void;
-  /** The route to this peer has changed: messages sent to it may be lost. `relay`: the node in between; undefined: a direct link. */
+  /**
+   * The route to this peer has changed, so messages sent to it may be lost. `relay` is the node in between, or undefined for a
+   * direct link.
+   */
   rerouted(peer: NodeId, relay: NodeId | undefined): void;
 }
 
@@ -144,7 +147,7 @@ export class Relays {
     this.#sights.delete(id);
   }
 
-  /** A link to this peer has opened, or is no longer needed. True when there was a detour. */
+  /** Ends the detour to a peer whose link has opened or is no longer needed. Returns whether there was a detour. */
   endDetour(id: NodeId): boolean {
     const sight = this.#sights.get(id);
     if (sight === undefined) return false;
@@ -214,7 +217,10 @@ export class Relays {
     );
   }
 
-  /** Sent over the link itself, even while there is a detour: so both sides notice when it works again. */
+  /**
+   * Sends the `reach` report to all peers. It goes over the direct link even during a detour, so that both sides notice when that
+   * link works again.
+   */
   #tell(nowMs: number): void {
     const reach = this.#encodeReach(nowMs);
     for (const { peer, detour } of this.#sights.values()) {
@@ -225,15 +231,14 @@ export class Relays {
       if (!isStraight) outbox.attach(link);
       outbox.begin(MESSAGE.reach, 0).raw(reach);
       outbox.end();
-      // Otherwise it is sent with this turn's other messages for the peer.
+      // On a direct link, the report goes out with this loop iteration's other messages for the peer.
       if (!isStraight) outbox.flush();
     }
   }
 
   /**
-   * A link that accepts one piece of a large message after the other works, however late the other side's report is: TCP
-   * transmits nothing further without acknowledgements. A detour would lose all waiting messages, and large ones would start
-   * again.
+   * Counts a link as working while it keeps accepting chunks of a large message, however late the other side's report is: TCP
+   * would stop sending without acknowledgements. A detour would lose all queued messages, and large ones would start over.
    */
   #noteMoving(sight: Sight, nowMs: number): void {
     const { bytesSent, queuedBytes } = sight.peer.outbox;
@@ -263,8 +268,8 @@ export class Relays {
   }
 
   /**
-   * A peer that reaches the other one; the present relay for as long as it does. Reports from before the link fell silent prove
-   * nothing: a node that is blocked for a moment is silent to all.
+   * Picks a relay that reaches the target, keeping the current one for as long as it does. Reports from before the link fell
+   * silent prove nothing: a node that is blocked for a moment is silent to all peers.
    */
   #relayTo({ peer: target, detour, soundAtMs }: Sight, nowMs: number): LinkedPeer | undefined {
     let found: LinkedPeer | undefined;

@@ -5,7 +5,7 @@
  * Invariants:
  * - one process represents a node at a time: the first one, for as long as it lives;
  * - another one replaces it at once when all links of the first have ended, as they do when a process dies or restarts;
- * - otherwise the first one is asked at its address. It is replaced when no process answers there and nothing more is heard of
+ * - otherwise the first one is probed at its address. It is replaced when no process answers there and nothing more is heard of
  *   it, or when the other one is found there.
  */
 import type { Clock, Link, Timer } from '../env/env.js';
@@ -25,11 +25,11 @@ export interface Rival {
 }
 
 export interface SpeakerEvents {
-  /** Asks which process answers at the address where the present one was reached. */
+  /** Asks which process responds at the address where the current one was reached. */
   ask(done: (answer: FrameHeader | undefined) => void): void;
-  /** Another process represents the node from now on. `restarted`: there was one before. */
+  /** Another process represents the node from now on. `restarted` is true if it replaces an earlier one. */
   changed(restarted: boolean, address: string | undefined): void;
-  /** The first process is alive: the rival is refused. `isNew`: its first attempt. */
+  /** The rival is rejected, because the first process is alive. `isNew` is true on the rival's first attempt. */
   refused(rival: Rival, isNew: boolean): void;
 }
 
@@ -38,7 +38,7 @@ export class Speaker {
   readonly #events: SpeakerEvents;
   /** Random id of the process; '' before any message. */
   boot = '';
-  /** Since when it represents the node. */
+  /** The time since which this process has represented the node. */
   sinceMs = 0;
   /** When its last frame was accepted. */
   heardAtMs: number;
@@ -48,7 +48,7 @@ export class Speaker {
   #latestLink: Link | undefined;
   #rival: Rival | undefined;
   #rivalTimer: Timer | undefined;
-  /** The process that was last refused. */
+  /** The boot id of the last rejected process. */
   #refusedBoot = '';
 
   constructor(clock: Clock, events: SpeakerEvents) {
@@ -57,12 +57,15 @@ export class Speaker {
     this.heardAtMs = clock.monotonicMs();
   }
 
-  /** Since when the present process is known; undefined before any message. */
+  /** The time since which the current process is known, or undefined before any message. */
   get provenSinceMs(): number | undefined {
     return this.boot === '' ? undefined : this.sinceMs;
   }
 
-  /** Does the sender of this frame represent the node? `link`: the one that it opened for this frame. */
+  /**
+   * Returns whether the sender of this frame represents the node. `link` is the link that the sender opened, if the frame came on
+   * one.
+   */
   accepts(header: FrameHeader, link: Link | undefined): boolean {
     if (header.boot !== this.boot) {
       // The map has a new incarnation only when the old process is gone.
@@ -81,7 +84,7 @@ export class Speaker {
     return true;
   }
 
-  /** A hello has the address of its sender. */
+  /** Records the rival's address, taken from its hello. */
   noteRivalAddress(boot: string, address: string): void {
     if (this.#rival?.header.boot === boot) this.#rival.address = address;
   }
@@ -126,7 +129,10 @@ export class Speaker {
     });
   }
 
-  /** The process did not answer at its address. Frames that it sent before its end may still arrive for a moment. */
+  /**
+   * Waits for silence from a process that did not respond at its address. Frames that it sent before it died may still arrive for
+   * a moment.
+   */
   #waitForSilence(rival: Rival): void {
     const fromMs = this.#clock.monotonicMs() + SILENCE_MS / 2;
     this.#rivalTimer = this.#clock.setTimer(SILENCE_MS, () => {

@@ -4,9 +4,9 @@
  *   payload = 0xfe | kind u8 | rest
  *
  *   kind 0: another value may have been decided; the rest is the content of an earlier record, if there is one
- *   kind 1: the value that was proposed for this place, which is unknown
+ *   kind 1: the value that was proposed for this index, which is unknown
  *
- * No other entry begins with 0xfe. Placeholders occur only in logs where a single value is ever proposed for each place
+ * No other entry begins with 0xfe. Placeholders occur only in logs where a single value is ever proposed for each index
  * (`LogProtocol.ownedPlaces`), up to the index that the node's state reflects.
  */
 const MARK = 0xfe;
@@ -18,10 +18,10 @@ export function markDoubtful(payload: Buffer): Buffer {
   return Buffer.concat([Buffer.from([MARK, KIND.doubtful]), payload]);
 }
 
-/** Only the entry's content is unknown. */
+/** The placeholder for an entry whose proposed value was decided, but whose content is unknown. */
 export const UNREADABLE_ENTRY = Buffer.from([MARK, KIND.unreadable]);
 
-/** Is it unknown whether this value was decided? */
+/** Returns whether the entry is a placeholder whose value may or may not have been decided. */
 export function isDoubtful(payload: Buffer): boolean {
   return payload[0] === MARK && payload[1] === KIND.doubtful;
 }

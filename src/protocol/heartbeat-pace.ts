@@ -1,6 +1,6 @@
 /**
- * When heartbeats are due: at the same moment for all groups of a node, so that they share frames and wake each peer once.
- * Messages that can wait a little, such as answers to heartbeats, leave with them.
+ * Schedules heartbeats at the same moment for all groups of a node, so that they share frames and wake each peer once.
+ * Messages that can wait a little, such as heartbeat responses, are sent with them.
  *
  * An idle node sends heartbeats half as often, and all idle nodes do so at the same moments of cluster time: so a node receives
  * the heartbeats of the others while it is awake for its own. Where clocks differ a little nodes wake up more often, and nothing
@@ -14,18 +14,18 @@ export class HeartbeatPace {
   readonly #intervalMs: number;
   readonly #sharedTime: { readonly offsetMs: number };
   #beatMs = Number.NEGATIVE_INFINITY;
-  /** Is the node idle? */
+  /** Whether the node is idle. */
   isAtRest = false;
   /** Time of the node's next tick, unless its event loop is blocked. */
   nextTickMs = Number.POSITIVE_INFINITY;
 
-  /** `sharedTime`: a time that other nodes share; its offset is from this node's monotonic time. */
+  /** `sharedTime` is a clock that all nodes share, given as its offset from this node's monotonic time. */
   constructor(intervalMs: number, sharedTime: { readonly offsetMs: number } = { offsetMs: 0 }) {
     this.#intervalMs = intervalMs;
     this.#sharedTime = sharedTime;
   }
 
-  /** The latest moment for heartbeats that has passed. A group whose last heartbeat was earlier sends one. */
+  /** Returns the most recent moment at which heartbeats were due. A group whose last heartbeat was earlier sends one. */
   latest(nowMs: number): number {
     if (nowMs >= this.nextMs) this.#beatMs = nowMs;
     return this.#beatMs;

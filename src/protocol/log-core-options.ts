@@ -21,20 +21,23 @@ export interface LogCoreOptions {
   /** A shorter silence after which followers campaign, as long as the leader's messages arrive on time (`raft/patience.ts`). */
   readonly leaderSilenceMs?: number | undefined;
   /**
-   * How long a voter waits for a leader after its start; by default as long as always. A short wait is safe, and does not unseat
-   * a leader that a majority hears, because that majority refuses the pre-vote.
+   * How long a voter waits for a leader after it starts; by default the usual election timeout. A short wait is safe, and does
+   * not unseat a leader that a majority hears, because that majority rejects the pre-vote.
    */
   readonly firstElectionWaitMs?: number;
   readonly heartbeatIntervalMs: number;
   /** Shared by all groups of a node. */
   readonly pace?: HeartbeatPace;
-  /** Entry payload in one append. */
+  /** The maximum entry payload in one append. */
   readonly maxAppendBytes: number;
-  /** Appends in flight to one follower. */
+  /** The maximum number of appends in flight to one follower. */
   readonly maxInflightAppends: number;
-  /** Entry payload of all appends in flight to one follower; past it no other is sent. */
+  /** The limit on the entry payload of all appends in flight to one follower. Beyond it, no further append is sent. */
   readonly maxInflightAppendBytes: number;
-  /** Payload proposed and not yet committed; past it `propose` refuses. One entry is always accepted. */
+  /**
+   * The limit on payload that is proposed but not yet committed. Beyond it, `propose` rejects entries; a single entry is always
+   * accepted.
+   */
   readonly maxUncommittedBytes: number;
   /** Answer reads from the leader's lease when it has one, instead of by a heartbeat round. */
   readonly leaseReads: boolean;
@@ -46,8 +49,8 @@ export interface LogCoreOptions {
   /** How much clocks may disagree on the length of a time-out, as a ratio; the lease is shortened by it. */
   readonly maxClockDrift: number;
   /**
-   * Time since a member's node delivered anything in the way that its messages take. The member's own messages may be delayed
-   * behind large ones. Absent: only its own messages count.
+   * Returns the time since a member's node last delivered anything over the path that the member's messages take, since those may
+   * be delayed behind large ones. If absent, only the member's own messages count.
    */
   readonly silentMs?: (member: NodeId) => number;
   /** Whether a member has announced work that blocks it. Its silence then starts no election. Default: none has. */
@@ -60,7 +63,10 @@ export interface LogCoreOptions {
    * broken invariant.
    */
   readonly mayForget?: boolean;
-  /** This member may have forgotten entries when it stopped (`raft/doubt.ts`). Greatest time that it waits to hear from all others. */
+  /**
+   * Set if this member may have lost entries when it stopped (`raft/doubt.ts`): the maximum time that it waits to hear from all
+   * others.
+   */
   readonly doubtPatienceMs?: number | undefined;
   /**
    * There are no elections: the first voter leads, alone if necessary, until an operator names another member. Only for logs with

@@ -14,7 +14,7 @@
  */
 
 /**
- * A member's id; the core only compares ids. A node that lost its disk must not vote again under its old id, because it has
+ * A member's id, which the core only compares. A node that lost its disk must not vote again under its old id, because it has
  * forgotten its promises: it comes back with another id, as a learner first.
  */
 export type NodeId = string;
@@ -37,7 +37,7 @@ export interface ConfigurationAt {
   readonly configuration: Configuration;
 }
 
-/** The members, as told to a member that has forgotten them. */
+/** The membership, as reported to a member that has lost it. */
 export interface KnownMembers extends ConfigurationAt {
   /** Index where the change in progress ends, if it is known by then; 0: unknown, or there is none. */
   readonly changeEndsAt: number;
@@ -72,19 +72,22 @@ export interface OutgoingMessage<Message = LogMessage> {
 export interface ReadReady {
   /** The id from `requestRead`. */
   readonly id: number;
-  /** Serve once applied >= index; -1: refused (leadership lost or unknown), ask another member. */
+  /**
+   * The read may be served once the applied index has reached this one. -1 means that it was rejected (leadership is lost or
+   * unknown), and must be retried on another member.
+   */
   readonly index: number;
 }
 
 export interface LogEffects<Message = LogMessage> {
   readonly hardState: HardState | undefined;
-  /** To append durably; when the first index is not the log's last + 1, the log is cut from there on first. */
+  /** Entries to append durably. If the first one does not follow the log's last index, the log is first truncated from there on. */
   readonly entries: readonly LogEntry[];
-  /** To be sent at once. */
+  /** Messages to send at once. */
   readonly messages: readonly OutgoingMessage<Message>[];
   /** Promises (votes, append acknowledgements): to be sent only when `hardState` and `entries` are durable. */
   readonly messagesAfterPersist: readonly OutgoingMessage<Message>[];
-  /** Entries newly committed, and durable here, in order, each exactly once per life of the core. */
+  /** Entries that are newly committed and durable here, in order. Each is handed out exactly once during the core's lifetime. */
   readonly committed: readonly LogEntry[];
   readonly readsReady: readonly ReadReady[];
   /** Peers that need state older than the log: send them a snapshot, then call `snapshotFinished`. */
@@ -94,9 +97,9 @@ export interface LogEffects<Message = LogMessage> {
   /** True when the active configuration has changed since the last effects; `status` has it. */
   readonly configurationChanged: boolean;
   /**
-   * Entries that were proposed here have lost their place to others, or this member may no longer propose. A caller that waits
-   * for an entry of this member must propose it again, here or elsewhere; later proposals have lost their place too, so the order
-   * is kept. Absent: that happens only when leadership is lost.
+   * True if entries proposed here were displaced by others, or this member may no longer propose. A caller that waits for one of
+   * its entries must propose it again, here or elsewhere; later proposals were displaced too, so the order is kept. If absent,
+   * proposals are lost only with leadership.
    */
   readonly proposalsLost?: boolean;
 }
@@ -175,7 +178,7 @@ export interface OtherLog extends LastEntry {
 
 /** For a core that tolerates members which lose entries in a power failure, because they acknowledge before they sync. */
 export interface ToleratedLosses {
-  /** May this member have lost entries that it has acknowledged? */
+  /** Whether this member may have lost entries that it has acknowledged. */
   readonly isInDoubt: boolean;
   /** Another member has reported the end of its log since this one started. */
   heardOfLog(member: NodeId, log: OtherLog, nowMs: number): void;
@@ -192,7 +195,7 @@ export interface ToleratedLosses {
 
 /** Implemented by a core to whose log every member proposes, not only its leader. */
 export interface SharedLog {
-  /** May this member propose now? */
+  /** Whether this member may propose now. */
   readonly accepts: boolean;
   /** Finds out whether the configuration in `status` is settled, for which the other members must be asked. */
   confirmMembers(nowMs: number): void;
@@ -207,13 +210,13 @@ export interface SharedLog {
 /** Implemented by a core whose leader, the primary, commits alone. */
 export interface PrimaryLog {
   /**
-   * An operator names the primary: this member, where there are no elections, or another one, on the present primary. False: not
-   * possible yet.
+   * Makes `member` the primary at an operator's request. Without elections it is called on that member, otherwise on the current
+   * primary. Returns false if that is not possible yet.
    */
   appoint(member: NodeId, nowMs: number): boolean;
   /**
-   * The greatest index that this many other voters have on disk, and at least as many as guarantee that the next primary has it;
-   * all others, where there are fewer. A member that does not lead knows only a part.
+   * Returns the highest index that `replicas` other voters have on disk. A positive number is raised to what guarantees that the
+   * next primary has the entry, and capped at the number of other voters. A member that does not lead has only partial knowledge.
    */
   storedIndex(replicas: number): number;
   /** The greatest index that this member knows to be committed as in Raft, so that every elected primary has its entry. */
@@ -228,32 +231,32 @@ export interface LogCore {
   tick(nowMs: number): void;
   /** Appends to the log if this node may. The payload is kept, not copied. */
   propose(payload: Buffer, nowMs: number): ProposeOutcome;
-  /** Absent: only the leader proposes, and it knows by itself whether its configuration is settled. */
+  /** If absent, only the leader proposes, and it knows by itself whether its configuration is settled. */
   readonly shared?: SharedLog;
-  /** Absent: every committed entry survives, and operators cannot choose the leader. */
+  /** If absent, every committed entry survives, and operators cannot choose the leader. */
   readonly primary?: PrimaryLog;
   /** Asks for a point at which reads are linearizable; the outcome is in `readsReady`. The caller chooses `id` and uses each one once. */
   requestRead(id: number, nowMs: number): void;
-  /** Is this node a member of the group, as far as it knows? It may be the last to learn that it was removed. */
+  /** Whether this node is a member of the group, as far as it knows. It may be the last to learn that it was removed. */
   readonly isMember: boolean;
-  /** Is this node a voter in the active configuration? */
+  /** Whether this node is a voter in the active configuration. */
   readonly isVoter: boolean;
   /** Changes the members of the group. */
   changeMembers(members: GroupMembers, nowMs: number): ChangeOutcome;
   /** The configuration to record in a checkpoint or snapshot as of this index. */
   configurationAt(index: number): Configuration;
-  /** The members as of `base`, which is committed, or of a later entry. Undefined: unknown here. */
+  /** Returns the members as of `base`, which is committed, or as of a later entry. Returns undefined if they are not known here. */
   membersSince(base: LastEntry): KnownMembers | undefined;
   /**
-   * For a member that knows no voters, although its log is whole except for the beginning that its lost state reflected: another
-   * member has reported the members, as of the end of that beginning or of a later entry.
+   * Supplies the membership to a member that knows no voters, because it has lost its state and with it the beginning of an
+   * otherwise complete log. Another member has reported the membership as of the end of that lost part, or of a later entry.
    */
   foundMembers(known: KnownMembers, from: NodeId, nowMs: number): void;
   /** Hands leadership to another voter. False when that is impossible now; otherwise watch `status`. */
   transferLeadership(to: NodeId, nowMs: number): boolean;
   /** Payload that must be committed before another member can lead; 0 where members accept entries also while leadership changes. */
   readonly uncommittedBytes: number;
-  /** Does the caller's disk hang, so that nothing becomes durable? Then other members should lead. */
+  /** Tells the core whether the caller's disk hangs, so that nothing becomes durable. If so, another member should lead. */
   setDiskHangs(hangs: boolean): void;
   /** Tells the core whether the caller still waits for its state. Then other members should lead, and accept proposals. */
   setStateMissing(isMissing: boolean): void;
@@ -267,12 +270,15 @@ export interface LogCore {
   persisted(index: number, term: number): void;
   /** The state machine reflects all entries up to `index`. */
   applied(index: number): void;
-  /** A peer now holds the state as of `index`; undefined: its snapshot failed and may be wanted again. */
+  /**
+   * Reports that a peer now holds the state as of `index`. An undefined index means that its snapshot failed and may be requested
+   * again.
+   */
   snapshotFinished(peer: NodeId, index: number | undefined): void;
   planRestore(index: number, term: number): RestorePlan;
   /** The state was replaced by a snapshot as of `index`, and the log dealt with as `planRestore` said. */
   restore(index: number, term: number, configuration: Configuration): void;
   status(): LogStatus;
-  /** Absent: each entry must be synced before it is acknowledged. */
+  /** If absent, each entry must be synced before it is acknowledged. */
   readonly losses?: ToleratedLosses;
 }

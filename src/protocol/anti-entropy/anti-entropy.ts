@@ -3,17 +3,17 @@
  * missed something.
  *
  * Each pair of replicas of a group compares its records about every `intervalMs`; the earlier of the two in the group's order
- * asks (`session.ts`), the other answers (`responder.ts`). Equal replicas cost one small message and its answer for all buckets
- * of a group. Dead records are dropped once all replicas hold them (`purge.ts`).
+ * initiates (`session.ts`), the other responds (`responder.ts`). Equal replicas cost one small request and its response for all
+ * buckets of a group. Dead records are dropped once all replicas hold them (`purge.ts`).
  *
  * Invariants:
- * - a node has one session of its own at a time, limited by an allowance of bytes a second; it answers any number;
+ * - a node has one session of its own at a time, rate-limited in bytes per second; it responds to any number of sessions;
  * - every session ends: done, unanswered for `answerTimeoutMs`, or with the peer unreachable;
  * - merging is by version, so lost, repeated and late messages do no harm.
  *
- * Departures: Dynamo keeps a tree for each key range up to date; here only the leaves are kept (the slots' digests, which all
- * replications keep anyway), and the tree is computed during the comparison. The order within a pair is fixed, so that a pair
- * never runs two sessions at the same time.
+ * Differences from the paper: Dynamo keeps a tree for each key range up to date; here only the leaves are kept (the slots'
+ * digests, which all replications keep anyway), and the tree is computed during the comparison. The order within a pair is fixed,
+ * so that a pair never runs two sessions at the same time.
  */
 import { decode } from '../../base/codec.js';
 import { hash32, mix32 } from '../../base/slots.js';
@@ -33,9 +33,9 @@ import {
   repairPeersIn,
 } from './types.js';
 
-/** Unused allowance is kept for this time: short enough for an even load, long enough for a coarse tick. */
+/** The burst window of the rate limit: short enough for an even load, long enough for a coarse tick. */
 const ALLOWANCE_MS = 250;
-/** Greatest delay before a returned peer is compared: its hints go first. */
+/** The maximum delay before comparing with a peer that has come back. The delay lets its hints go first. */
 const SOON_MS = 1000;
 /** Delay before a node that is being filled tries again, when it could not compare everything. */
 const FILL_AGAIN_MS = 500;
@@ -44,9 +44,9 @@ const FILL_AGAIN_MS = 500;
 interface Pair {
   readonly group: RepairGroup;
   readonly peer: NodeId;
-  /** True: this node asks, according to the order. */
+  /** Whether this node initiates the comparison, according to the group's order. */
   readonly asks: boolean;
-  /** Undefined: the next tick decides. */
+  /** When the next comparison is due. If undefined, the next tick schedules it. */
   dueMs: number | undefined;
 }
 
@@ -68,7 +68,7 @@ export class AntiEntropy {
   #session: RepairSession | undefined;
   /** The pair that the session compares. */
   #sessionPair: Pair | undefined;
-  /** The scope of the present comparison. */
+  /** The layout and buckets that the current session compares (`#scopeOf`). */
   #sessionScope = '';
   #nextId: number;
   readonly #nextRequestId = (): number => this.#nextId++;
@@ -76,7 +76,7 @@ export class AntiEntropy {
 
   constructor(options: AntiEntropyOptions) {
     this.#options = options;
-    // Begins at random, so that an answer to an earlier process of this node is not mistaken for one to this process.
+    // Ids start at random, so that a response to an earlier process of this node is not mistaken for one to this process.
     this.#nextId = Math.floor(options.random() * 2 ** 32);
     if (options.removals !== undefined)
       this.#removals = new RemovalKnowledge({
@@ -132,8 +132,8 @@ export class AntiEntropy {
   }
 
   /**
-   * A session continues as long as the range that it compares has not changed: otherwise none would finish while nodes come and
-   * go frequently.
+   * Keeps the session across a map change, unless the range that it compares has changed. Otherwise no session would finish while
+   * nodes come and go frequently.
    */
   #followSession(): void {
     const before = this.#sessionPair;
@@ -170,7 +170,10 @@ export class AntiEntropy {
     if (pair !== undefined) this.#makeDue(pair);
   }
 
-  /** This peer is known to lack something (hints for it were dropped): compares soon, whichever of the two usually asks. */
+  /**
+   * Schedules a comparison soon with a peer that is known to lack data (its hints were dropped), whichever of the two usually
+   * initiates.
+   */
   requestRound(peer: NodeId): void {
     for (const pair of this.#pairs) if (pair.peer === peer) this.#makeDue(pair);
   }
@@ -181,8 +184,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Handles one message. Throws `DecodeError` when it is not valid. `isBehind`: the peer does not know the latest change of
-   * replicas, and so not which nodes must hold a dead record before it may be dropped.
+   * Handles one message. Throws `DecodeError` if it is not valid. `isBehind` is true if the peer has not seen the latest replica
+   * change, and so does not know which nodes must hold a dead record before it may be dropped.
    */
   step(from: NodeId, body: Buffer, nowMs: number, timeMs: number, isBehind = false): void {
     const message = decode(repairMessage, body);
@@ -238,7 +241,7 @@ export class AntiEntropy {
     this.#purge.tick(nowMs, timeMs);
   }
 
-  /** Is nothing being compared, purged or refilled now? */
+  /** Whether no comparison, purge or fill is in progress. */
   get isAtRest(): boolean {
     return (
       this.#session === undefined && !this.#purge.isSweeping && this.#options.filling?.isFilling() !== true

@@ -1,4 +1,4 @@
-/** Messages of anti-entropy as bytes; `docs/formats/quorum.md` has them for other programs. Batches are views of the input. */
+/** The binary encoding of anti-entropy messages, documented in `docs/formats/quorum.md`. Decoded batches are views of the input. */
 import { type ByteReader, type ByteWriter, DecodeError } from '../../base/bytes.js';
 import {
   buffer,
@@ -31,7 +31,7 @@ import {
   WHOLE,
 } from './messages.js';
 
-/** Ascending numbers: each less the one before. */
+/** Ascending numbers, delta-encoded. */
 const ascending: Codec<readonly number[]> = mapped(
   listOf(varint),
   (numbers) => numbers.map((number, index) => number - (numbers[index - 1] ?? 0)),

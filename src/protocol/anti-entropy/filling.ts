@@ -27,8 +27,8 @@
  * replicas that report it at different times may never have been in that state together; so each report must span a common moment
  * (`claims`).
  *
- * A replica that has lost only its latest records, in a power failure, is filled by the same rule, but with a time limit: when
- * its patience ends the reachable replicas are enough (`patienceMs`).
+ * A replica that has lost only its latest records, in a power failure, is filled by the same rule, but with a time limit: after
+ * that timeout the reachable replicas are enough (`patienceMs`).
  *
  * The state needs no progress on disk: a node whose map entry says that it has lost its promises is being filled until a
  * checkpoint records the end (`QuorumStore.filled`). After a crash in the middle it compares from the beginning, which costs
@@ -48,7 +48,7 @@ export interface BucketToFill {
   readonly bucketId: number;
   readonly n: number;
   readonly w: number;
-  /** The bucket evicts records by itself: a record that finds no room here is not a loss. */
+  /** Whether the bucket evicts records. If so, a record for which there is no space here does not count as lost. */
   readonly evicts: boolean;
 }
 
@@ -58,11 +58,11 @@ export interface FillingOptions {
   readonly buckets: readonly BucketToFill[];
   /** After this time a write that was in flight when the disk was lost has been acknowledged or has failed. */
   readonly settledMs: number;
-  /** After this time the reachable replicas are enough; undefined: never. */
+  /** The timeout after which the reachable replicas are enough. Undefined means no timeout. */
   readonly patienceMs?: number | undefined;
-  /** Does the bucket still exist? */
+  /** Returns whether the bucket still exists. */
   readonly knowsBucket: (bucketId: number) => boolean;
-  /** The present number of replicas of a bucket, if it may have changed since. */
+  /** Returns the current number of replicas of a bucket, which may have changed since the node came back. */
   readonly nOf?: (bucketId: number) => number | undefined;
   /** Called once, when the node is filled. */
   readonly filled: () => void;
@@ -76,19 +76,22 @@ export interface FinishedComparison {
   readonly endedAtMs: number;
   /** Buckets whose records were all compared. */
   readonly bucketIds: readonly number[];
-  /** Buckets for which the peer had newer records that were not taken: no room, or too far ahead of this node's clock. */
+  /**
+   * Buckets for which the peer had newer records that were not accepted, for lack of space or because they were too far ahead of
+   * this node's clock.
+   */
   readonly untakenIds: ReadonlySet<number>;
   /** The peer reported that it is being filled too. */
   readonly peerIsFilling: boolean;
 }
 
-/** The peer was being filled during all of this time. */
+/** An interval throughout which a peer was being filled. */
 interface Claim {
   readonly fromMs: number;
   readonly untilMs: number;
 }
 
-/** One bucket in one group. */
+/** The progress of the fill for one bucket in one group. */
 interface Task {
   readonly group: number;
   readonly bucketId: number;
@@ -123,7 +126,7 @@ export class Filling implements FillingState {
     this.#hasGroups = true;
     for (const { group, members, changing } of groups) {
       for (const { bucketId, n, w, evicts } of buckets) {
-        // While replicas change the old ones have everything.
+        // During a replica change, the old replicas hold all the data.
         const replicas =
           changing?.buckets.get(bucketId)?.before ?? members.slice(0, this.#options.nOf?.(bucketId) ?? n);
         if (!replicas.includes(self)) continue;
@@ -135,7 +138,7 @@ export class Filling implements FillingState {
     }
   }
 
-  /** Is there anything to compare with this peer? */
+  /** Returns whether anything remains to be compared with this peer. */
   wants(group: number, peer: NodeId): boolean {
     return (
       this.#isFilling &&
@@ -164,7 +167,7 @@ export class Filling implements FillingState {
     }
   }
 
-  /** The link to this peer broke: it may come back in another state. */
+  /** Forgets the claim of a peer whose link broke, since it may come back in another state. */
   peerReset(peer: NodeId): void {
     this.#claims.delete(peer);
   }
@@ -184,7 +187,7 @@ export class Filling implements FillingState {
     this.#options.filled();
   }
 
-  /** The rule, for one bucket in one group. */
+  /** Returns whether the rule in the opening comment is met for one bucket in one group. */
   isEnough(
     { others, need, compared }: Pick<Task, 'others' | 'need' | 'compared'>,
     isReachable: (peer: NodeId) => boolean,
@@ -205,7 +208,7 @@ function nameOf({ group, bucketId, others, need }: Task): string {
   return `${group}/${bucketId}/${need}/${others.join(',')}`;
 }
 
-/** Was there a moment that all of these claims cover? For a single claim there always is. */
+/** Returns whether all these claims cover a common moment, which is always true for a single claim. */
 function areSimultaneous(claims: readonly Claim[]): boolean {
   if (claims.length < 2) return true;
   const fromMs = Math.max(...claims.map((claim) => claim.fromMs));

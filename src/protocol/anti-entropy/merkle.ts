@@ -1,10 +1,10 @@
 /**
- * The Merkle tree over the token space of one bucket and group (Merkle 1987), without a stored tree: the leaves' digests are the
- * slots' digests, which the store keeps anyway, and all others are computed when needed.
+ * The Merkle tree over the token (key hash) space of one bucket and group (Merkle 1987), without a stored tree: the leaves'
+ * digests are the slots' digests, which the store keeps anyway, and all others are computed when needed.
  *
  * A node of the tree is a range of tokens. Its level determines the width: the root spans all tokens, each level is a sixteenth
  * of the one above, except for the slots' own level, which is a quarter of theirs, since 16384 is not a power of 16. Below the
- * slots the tree continues down to single tokens, by walks over the records.
+ * slots the tree continues down to single tokens, by scanning the records.
  *
  *   level      0    1    2    3    4     5    ...  12
  *   log2 width 48   44   40   36   34    30        2
@@ -66,7 +66,7 @@ function saltedDigest(digest: number, slot: number, salt: number): number {
   return mix32(mix32(digest ^ salt) + Math.imul(slot + 1, 0x9e3779b1));
 }
 
-/** The digest of the slots from `fromSlot` to before `toSlot`. */
+/** Returns the digest of the slots from `fromSlot` up to, but not including, `toSlot`. */
 function digestOfSlots(
   contents: ReplicaContents,
   bucketId: number,

@@ -1,13 +1,13 @@
 /**
- * The messages of anti-entropy. One side asks, the other answers from its records without keeping any state; every request gets
- * one answer with its id.
+ * The messages of anti-entropy. The initiator sends requests, and the responder serves them from its records without keeping any
+ * state. Every request gets one response with its id.
  *
- *   asks             answers           about
+ *   request          response          about
  *   roots            roots-answer      whole buckets
  *   compare          compare-answer    digests of the children of differing ranges
- *   list             records           tokens and versions of small ranges: records that are newer or missing at the asker come back
- *   want             records           ranges that are empty at the asker
- *   push             pushed            records that are newer at the asker, or missing on the other side
+ *   list             records           tokens and versions of small ranges; returns records that the initiator needs
+ *   want             records           ranges that are empty at the initiator
+ *   push             pushed            records that are newer at the initiator, or missing at the responder
  *   purge-query      purge-answer      digests of slots that hold old dead records
  *   purge            nothing           slots whose dead records are dropped for good
  *   compared         compared-answer   what was learned by a comparison (`removal-knowledge.ts`)
@@ -24,7 +24,7 @@ export interface RangeName {
   readonly skip: number;
 }
 
-/** Tells a node that still holds dropped records that the slot was purged. */
+/** Tells a node that still holds purged records that the slot was purged. */
 export interface PurgeNote {
   readonly bucketId: number;
   readonly slot: number;
@@ -46,9 +46,9 @@ export interface ComparedRange {
 }
 
 export interface ComparedAnswer {
-  /** Bit i: child i differs. */
+  /** A bit mask in which bit i is set if child i differs. */
   readonly differing: number;
-  /** The answering side's records in each differing child, in order; empty above the slots. */
+  /** The responder's record count in each differing child, in order. Empty above the slot level. */
   readonly counts: readonly number[];
 }
 
@@ -64,11 +64,11 @@ export interface ListedRange {
 export const WHOLE = -1;
 
 export interface RangeAnswer {
-  /** Indexes in the asker's list of tokens whose records the answering side wants. */
+  /** Indexes, in the initiator's token list, of the records that the responder wants. */
   readonly wanted: readonly number[];
   /**
-   * Where the answer stopped because it was too large: tokens from the beginning of the range, to be skipped next time. Otherwise
-   * `WHOLE`.
+   * Where the response was cut off for size, as the number of tokens from the start of the range to skip next time. `WHOLE` if it
+   * is complete.
    */
   readonly resume: number;
 }
@@ -109,9 +109,9 @@ export type RepairRequest =
 
 export type RepairAnswer =
   /**
-   * `differing`, `skipped`: indexes of the request's buckets; skipped ones were not compared, because the answering side does not
-   * know them, or not the same flush. Not agreed: the answering side has another map. `filling`: the answering side has lost its
-   * disk and is being filled.
+   * `differing` and `skipped` are indexes into the request's buckets. A bucket is skipped if the responder does not know it, or
+   * knows a different flush of it. `agreed` is false if the responder has another map. `filling` is true if the responder has
+   * lost its disk and is being filled.
    */
   | {
       readonly kind: 'roots-answer';
@@ -121,7 +121,7 @@ export type RepairAnswer =
       readonly skipped: readonly number[];
       readonly differing: readonly number[];
     }
-  /** One for each requested range, or none when the answering side has another map. */
+  /** `ranges` has one entry for each requested range, or none if the responder has another map. */
   | { readonly kind: 'compare-answer'; readonly id: number; readonly ranges: readonly ComparedAnswer[] }
   | {
       readonly kind: 'records';
@@ -130,7 +130,7 @@ export type RepairAnswer =
       readonly ranges: readonly RangeAnswer[];
     }
   | { readonly kind: 'pushed'; readonly id: number; readonly notes: readonly PurgeNote[] }
-  /** `equal`: indexes of the query's slots. */
+  /** `equal` has the indexes of the query's slots whose digests match. */
   | { readonly kind: 'purge-answer'; readonly id: number; readonly equal: readonly number[] };
 
 export interface PurgeOrder {
@@ -150,7 +150,7 @@ export interface RemovalState {
   readonly version: number;
 }
 
-/** `id`: of the comparison's `roots` request. */
+/** `id` is the id of the comparison's `roots` request. */
 export interface ComparedMessage {
   readonly kind: 'compared' | 'compared-answer';
   readonly id: number;
@@ -165,7 +165,7 @@ export interface NamedRecord {
 export interface ReplacedMessage {
   readonly kind: 'replaced';
   readonly bucketId: number;
-  /** Time since the last use of the records that may have replaced them, at least. */
+  /** A lower bound on the time since the last use of the records that may have replaced those in `records`. */
   readonly unusedMs: number;
   readonly records: readonly NamedRecord[];
 }

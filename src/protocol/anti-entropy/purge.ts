@@ -1,29 +1,29 @@
 /**
- * Drops tombstones (deleted and expired records) for good, once all replicas hold them: the side that asks.
+ * The initiator's side of a purge, which permanently drops tombstones (deleted and expired records) once all replicas hold them.
  *
  * A dead record hides older values of its key. It may be dropped when no older value can ever come back. The first replica of a
  * group looks for slots that hold dead records older than the grace period, and asks all others whether the slot has the same
  * digest there. When all n agree, it tells all to drop the dead records up to a time, on condition that the slot still has that
  * digest. Why nothing comes back:
  *
- * 1. Digests cover all records of a slot, including dead ones, so at the time of the answers every replica held exactly the same
+ * 1. Digests cover all records of a slot, including dead ones, so at the time of the responses every replica held exactly the same
  *    records: for each dead key its tombstone, and no older value. (Two different sets of records have equal 32-bit digests once
  *    in four billion.)
- * 2. The question and every answer leave only when the journal is synced: the reported records survive a crash. A replica that
- *    loses its disk comes back empty, not older.
+ * 2. The request and every response are sent only after the journal is synced, so the reported records survive a crash. A replica
+ *    that loses its disk comes back empty, not older.
  * 3. Records only ever get newer, so a replica whose digest has changed since holds for each of those keys the tombstone or
  *    something newer. It does not take part in this purge, and drops the remaining tombstones when it learns of the purge (5).
  * 4. Messages in flight are younger. A write lives no longer than its time-out, a hint no longer than `maxHintAge`, which is at
  *    most the grace period, and an older value is no younger than the tombstone that replaced it. Clocks may differ by the drift,
  *    so the grace period counts from `marginMs` earlier than configured.
- * 5. A replica that missed the order, or that came back with the tombstones from its disk, offers them to another one in a
+ * 5. A replica that missed the purge command, or that came back with the tombstones from its disk, offers them to another one in a
  *    comparison. That one answers `purged` with the time, and the first drops them as well: it had reported the same digest. So
  *    purges need no journal. A tombstone that reaches a replica which forgot the purge is soon held again by all, and purged
  *    again.
  * 6. A live record of an absent key is never refused because of a purge. It is missing because it was evicted or because a disk
  *    was lost; by 1 it cannot be older than a purged tombstone of its key.
  *
- * With one unreachable replica nothing is purged: it may hold an older value. Nor is anything while the replicas of a slot
+ * With one unreachable replica nothing is purged: it may hold an older value. Nothing is purged either while the replicas of a slot
  * change.
  */
 import { invariant } from '../../base/errors.js';
@@ -33,10 +33,10 @@ import type { AntiEntropyOptions, RepairedBucket, RepairGroup, ReplicaContents }
 
 /** Slots examined in one tick; a flag rules almost all of them out. */
 const SLOTS_PER_TICK = 4096;
-/** Slots scanned in one tick for the age of their dead records, and the most slots in one question. */
+/** The maximum number of slots scanned per tick for the age of their dead records, and so of slots in one query. */
 const WALKS_PER_TICK = 64;
 
-/** One question to all other replicas. */
+/** One purge query to all other replicas. */
 interface Round {
   readonly id: number;
   readonly bucketId: number;
@@ -44,13 +44,13 @@ interface Round {
   readonly others: readonly NodeId[];
   readonly slots: readonly number[];
   readonly digests: readonly number[];
-  /** Number of answers with the same digest, for each slot. */
+  /** For each slot, the number of responses with the same digest. */
   readonly agreeing: number[];
   readonly waiting: Set<NodeId>;
   readonly deadlineMs: number;
 }
 
-/** One bucket in one group that this node leads in. */
+/** One bucket in one group of which this node is the first replica. */
 interface Sweep {
   readonly group: RepairGroup;
   readonly bucket: RepairedBucket;
@@ -67,11 +67,11 @@ export class PurgeDriver {
   readonly #options: PurgeOptions;
   readonly #contents: ReplicaContents;
   #groups: readonly RepairGroup[] = [];
-  /** Remaining buckets and groups of the present pass over all slots. */
+  /** The buckets and groups that remain in the current pass over all slots. */
   #sweeps: Sweep[] = [];
   /** Index among the slots of the first sweep's group. */
   #position = 0;
-  /** Undefined: an interval after the next tick. */
+  /** When the next pass starts. If undefined, it starts one interval after the next tick. */
   #nextSweepMs: number | undefined;
   #round: Round | undefined;
 
@@ -86,7 +86,7 @@ export class PurgeDriver {
     this.#round = undefined;
   }
 
-  /** Records are purged up to this time. In whole seconds, so that it takes little room. */
+  /** Returns the time up to which records are purged, rounded down to whole seconds so that it is compact. */
   #throughMs(timeMs: number): number {
     const { graceMs, maxClockDriftMs, answerTimeoutMs } = this.#options;
     const marginMs = 2 * maxClockDriftMs + answerTimeoutMs;
@@ -133,7 +133,10 @@ export class PurgeDriver {
     }
   }
 
-  /** Continues over the slots until there is something to ask, or enough for one tick. */
+  /**
+   * Scans further slots until the tick's budget is used up or a bucket ends with purgeable slots, and queries the other replicas
+   * about those.
+   */
   #look(nowMs: number, throughMs: number): void {
     let walks = 0;
     const slots: number[] = [];
@@ -142,7 +145,7 @@ export class PurgeDriver {
       if (sweep === undefined) return;
       const slot = sweep.group.slots[this.#position];
       if (slot === undefined) {
-        // Slots found so far are asked about first: a question is about one bucket.
+        // A query covers one bucket, so the slots found so far are queried before moving on.
         if (slots.length > 0) break;
         this.#sweeps.shift();
         this.#position = 0;
@@ -180,7 +183,7 @@ export class PurgeDriver {
     if (others.length === 0) this.#order();
   }
 
-  /** Handles an answer to the present question; others are ignored. */
+  /** Handles a response to the current query, and ignores any other. */
   answer(from: NodeId, id: number, equal: readonly number[]): void {
     const round = this.#round;
     if (round === undefined || round.id !== id || !round.waiting.delete(from)) return;
@@ -188,7 +191,7 @@ export class PurgeDriver {
     if (round.waiting.size === 0) this.#order();
   }
 
-  /** A replica is unreachable: it may miss the order, or have other records by the time it is back. */
+  /** Abandons the purges that involve an unreachable replica: it may miss the purge command, or have other records when it is back. */
   unreachable(peer: NodeId, nowMs: number): void {
     if (this.#round?.others.includes(peer)) this.#endSweep(nowMs);
     this.#sweeps = this.#sweeps.filter((sweep, position) => position === 0 || !sweep.others.includes(peer));

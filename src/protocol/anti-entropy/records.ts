@@ -70,8 +70,8 @@ export class RecordPacker {
   }
 
   /**
-   * Adds the records from `fromToken` to before `toToken`, as long as there is room. Returns the token to continue from;
-   * `toToken` when all are in.
+   * Adds the records from `fromToken` up to, but not including, `toToken`, until the batch is full. Returns the token to continue
+   * from, or `toToken` if all were added.
    */
   addRange(bucketId: number, fromToken: number, toToken: number): number {
     const encoder = this.#encoder;
@@ -101,15 +101,15 @@ export interface MergeOutcome {
   readonly refusedPurged: number;
   /** The slots of these records: their sender should purge them too. */
   readonly notes: readonly PurgeNote[];
-  /** Buckets with records that are still missing here: too far ahead of this node's clock, or there was no room. */
+  /** Buckets with records that are still missing here, because they were too far ahead of this node's clock or there was no space. */
   readonly untaken: ReadonlySet<number>;
-  /** Buckets with records too far ahead. */
+  /** Buckets with records that were too far ahead of this node's clock. */
   readonly ahead: ReadonlySet<number>;
   /** Records that may have been replaced by removed ones, by bucket. */
   readonly replaced: ReadonlyMap<number, ReplacedRecords>;
   /**
-   * Indexes of records in the batch that a replay would accept: it knows neither the present time nor which records may have been
-   * replaced.
+   * Indexes of the rejected records that a journal replay would accept, since a replay knows neither the current time nor which
+   * records may have been replaced.
    */
   readonly rejected: ReadonlySet<number>;
 }
@@ -119,7 +119,7 @@ interface ReplacedRecords {
   readonly records: NamedRecord[];
 }
 
-/** `seenMs`: see `ReplicaContents.mergeRepaired`, by bucket. */
+/** Merges a batch of another replica's records. `seenMs` returns a bucket's argument for `ReplicaContents.mergeRepaired`. */
 export function mergeRecords(
   contents: ReplicaContents,
   batch: MutationBatch,

@@ -1,6 +1,6 @@
 /**
  * A node that becomes a replica of slots, or stays one while their replicas change, gets everything that was acknowledged before
- * the change. Until it has reported that, the old replicas answer for it (`cluster/replica-changes.ts`).
+ * the change. Until it has reported that, the old replicas serve requests in its stead (`cluster/replica-changes.ts`).
  *
  * The rule. For every bucket in every part of a group that changes, this node is done when
  * 1. it has compared all its records with `need` of the old replicas, not counting itself, and taken everything that was newer
@@ -19,7 +19,7 @@
  * longer count: because they were down when they were told to leave, by an operator who gives up the data that only they have, or
  * because they were told before and have been unreachable for `GONE_MS` since. `waitsFor` names them.
  *
- * Slots for which the node has everything wait for others no longer than `PATIENCE_MS`: then it reports them separately.
+ * Complete slots wait at most `PATIENCE_MS` for the incomplete ones, and are then reported separately.
  */
 import type { NodeId } from '../quorum/types.js';
 import type { FinishedComparison } from './filling.js';
@@ -27,13 +27,16 @@ import type { RepairGroup } from './types.js';
 
 /** An old replica is no longer waited for once it has been unreachable for this time. */
 const GIVEN_UP_MS = 10_000;
-/** A node that was told to leave may only be disconnected, with writes that no other node has. */
+/** How long to wait for a node that was told to leave. It may only be disconnected, and hold writes that no other node has. */
 const GONE_MS = 600_000;
 const PATIENCE_MS = 3000;
 
 export interface RefillOptions {
   readonly self: NodeId;
-  /** Called when this node has everything that it is to get, except for slots whose former replicas are one of these lists. */
+  /**
+   * Called when this node has all the data that it must get, except for the slots whose former replicas are one of the lists in
+   * `lacking`.
+   */
   readonly filled: (lacking: readonly (readonly NodeId[])[]) => void;
 }
 
@@ -42,7 +45,7 @@ interface Task {
   readonly bucketId: number;
   /** Members of the group before the change. */
   readonly before: readonly NodeId[];
-  /** The latest step of the change. */
+  /** The epoch of the latest step of the change. */
   readonly since: number;
   readonly others: readonly NodeId[];
   readonly leaving: readonly NodeId[];
@@ -56,7 +59,7 @@ interface Task {
 export class Refill {
   readonly #options: RefillOptions;
   #tasks = new Map<string, Task>();
-  /** Since when there is something to report, while other slots are incomplete. */
+  /** The time since which some slots have been ready to report while others are incomplete. */
   #partlySinceMs: number | undefined;
   readonly #unreachableSinceMs = new Map<NodeId, number>();
 
@@ -64,7 +67,7 @@ export class Refill {
     this.#options = options;
   }
 
-  /** Comparisons still count where neither slots nor replicas have changed again. */
+  /** Sets the groups of the cluster map. Earlier comparisons still count where neither slots nor replicas have changed again. */
   setGroups(groups: readonly RepairGroup[]): void {
     const { self } = this.#options;
     const tasks = new Map<string, Task>();
@@ -97,7 +100,7 @@ export class Refill {
     this.#tasks = tasks;
   }
 
-  /** Is there anything to compare with this peer? */
+  /** Returns whether anything remains to be compared with this peer. */
   wants(group: number, peer: NodeId): boolean {
     for (const task of this.#tasks.values())
       if (task.group === group && !task.isReported && task.others.includes(peer) && !task.compared.has(peer))
@@ -113,11 +116,11 @@ export class Refill {
     }
   }
 
-  /** Checks whether everything is here, or a part of it for long enough. */
+  /** Reports the filled slots once all are complete, or once some have been complete for `PATIENCE_MS`. */
   tick(nowMs: number, isReachable: (peer: NodeId) => boolean): void {
     const open = [...this.#tasks.values()].filter(({ isReported }) => !isReported);
     const concerned = new Set(open.flatMap(({ others }) => others));
-    // The reachability of the others was not checked in the meantime: they may have been back.
+    // Forget peers that no open task involves: their reachability is not tracked, so they may come back unnoticed.
     for (const peer of this.#unreachableSinceMs.keys())
       if (!concerned.has(peer) || isReachable(peer)) this.#unreachableSinceMs.delete(peer);
     for (const peer of concerned)
@@ -154,7 +157,7 @@ export class Refill {
     return [...awaited];
   }
 
-  /** The rule, for one bucket in one part of a group. */
+  /** Returns whether the rule in the opening comment is met for one bucket in one part of a group. */
   isEnough({ others, leaving, givenUp, need, compared }: Task, nowMs: number): boolean {
     const missing = others.filter((peer) => !compared.has(peer));
     const isAwayFor = (peer: NodeId, ms: number): boolean =>

@@ -9,18 +9,18 @@
  *
  * - taken when it is above the bound of its slot, or when that replica has learned of everything that was removed there;
  * - refused otherwise, and its holder is told how long ago the removed records were last used. The holder
- *   - keeps it when it has learned since from the others that must have any write it missed itself,
- *   - keeps it for now when it does so regularly: the next comparison with them decides,
- *   - gives it up when it has not: it was away.
+ *   - keeps it if it has since learned from enough others that one of them must have any write it missed,
+ *   - keeps it for now if it learns from them regularly: the next comparison with them decides,
+ *   - drops it otherwise, since it was away.
  *
  * Why nothing replaced comes back. Let a write be acknowledged by w of n replicas, and X hold something older. X can have learned
  * everything from one of these w, M, only while M had the write, or had removed it: then X would have got it, or would have been
- * refused and have given up its record. With n - w > 1 another replica may have got the older record from X after it had learned
- * from M; so there the least that any replica has learned counts, and a replica that took a late record has learned nothing by
+ * refused and have dropped its record. With n - w > 1 another replica may have got the older record from X after it had learned
+ * from M; so in that case the minimum over all replicas counts, and a replica that accepted a late record learns nothing from
  * comparisons in progress.
  *
- * All times are of this process's monotonic clock; between nodes only time spans are sent, and a delay on their way makes them
- * safer.
+ * All times are of this process's monotonic clock; between nodes only durations are sent, and a delay in transit errs on the safe
+ * side.
  */
 
 import type { NodeId } from '../quorum/types.js';
@@ -35,13 +35,16 @@ const NEVER_MS = Number.NEGATIVE_INFINITY;
 
 /** The state of one bucket between this node and one other replica. */
 interface Known {
-  /** Since when the other one has learned everything that was here. */
+  /** The other replica has learned everything that this node had at this time. */
   seenMs: number;
-  /** Since when this node has learned everything that was there. */
+  /** This node has learned everything that the other replica had at this time. */
   learnedMs: number;
-  /** The highest version that the other one had then. */
+  /** The highest version that the other replica had at `learnedMs`. */
   learnedVersion: number;
-  /** When the other one could not tell whether a record held here was replaced. */
+  /**
+   * The last time that a record could not be reconciled with the other replica: it may have been replaced, or was too far ahead
+   * of this node's clock.
+   */
   doubtedMs: number;
 }
 
@@ -73,7 +76,7 @@ export class RemovalKnowledge {
   readonly #options: RemovalKnowledgeOptions;
   #pairs: Pair[] = [];
   #nowMs = 0;
-  /** When this was first called: records removed by an earlier process were last used before. */
+  /** The time of the first `noteTime` call. Records removed by an earlier process were last used before it. */
   #startedMs: number | undefined;
 
   constructor(options: RemovalKnowledgeOptions) {
@@ -142,7 +145,10 @@ export class RemovalKnowledge {
       this.#options.outbox.sendAfterPersist(peer, { kind: 'compared', id, buckets: states });
   }
 
-  /** The peer reports what it has learned by a comparison; `answers`: the peer requested it, and waits for the same report. */
+  /**
+   * Handles the peer's report of what it learned from a comparison. If `answers` is true, the peer initiated the comparison and
+   * expects the same report in return.
+   */
   compared(peer: NodeId, id: number, buckets: readonly RemovalState[], answers: boolean): void {
     const pair = this.#pairBegun(peer, id);
     if (pair?.begun === undefined) return;
@@ -192,7 +198,7 @@ export class RemovalKnowledge {
     return states;
   }
 
-  /** A newer record of the peer was not taken: it is too far ahead of this node's clock. */
+  /** Records that a newer record from the peer was rejected because it is too far ahead of this node's clock. */
   missed(peer: NodeId, bucketId: number): void {
     this.#doubt(peer, bucketId);
   }
@@ -241,7 +247,10 @@ export class RemovalKnowledge {
 
   // Records that only one side holds
 
-  /** Until when the peer has seen all removals here, for records that it offers; infinite: there are none in this bucket. */
+  /**
+   * Returns the time up to which the peer has seen all removals on this node, for judging the records that it offers. Infinite if
+   * the bucket has no removals.
+   */
   seenMs(peer: NodeId, bucketId: number): number {
     const bucket = this.#removing(bucketId);
     if (bucket === undefined) return Number.POSITIVE_INFINITY;
@@ -254,7 +263,7 @@ export class RemovalKnowledge {
     return this.#options.contents.removingBuckets().find((bucket) => bucket.bucketId === bucketId);
   }
 
-  /** Tells the holder of these records, of one bucket and these slots, that they may have been replaced. */
+  /** Tells the peer that these records, which it offered for one bucket and these slots, may have been replaced. */
   refuse(peer: NodeId, bucketId: number, slots: Iterable<number>, records: readonly NamedRecord[]): void {
     const { contents, outbox } = this.#options;
     let usedMs = this.#startedMs ?? this.#nowMs;
@@ -263,7 +272,10 @@ export class RemovalKnowledge {
     outbox.send(peer, { kind: 'replaced', bucketId, unusedMs, records });
   }
 
-  /** The peer has no records for these keys and may have removed newer ones, last used `unusedMs` ago. */
+  /**
+   * Handles the peer's rejection of these records: it has none for their keys, and may have removed newer ones that were last
+   * used `unusedMs` ago.
+   */
   refused(peer: NodeId, bucketId: number, unusedMs: number, records: readonly NamedRecord[]): void {
     const bucket = this.#removing(bucketId);
     if (bucket === undefined) return;
@@ -274,7 +286,10 @@ export class RemovalKnowledge {
     else for (const { key, version } of records) contents.giveUp(bucketId, key, version);
   }
 
-  /** Since when this node has learned everything from enough others, not counting this peer, that one of them has any write it missed. */
+  /**
+   * Returns the time up to which this node has learned everything from enough replicas, other than this peer, that one of them
+   * has any write it missed.
+   */
   #learnedFromOthersMs(bucket: RemovingBucket, peer: NodeId): number {
     const { bucketId } = bucket;
     const pairs = this.#pairsOf(bucket);
@@ -295,7 +310,7 @@ function spareOf(bucket: RemovingBucket, group: RepairGroup): number {
   return replicas - Math.min(bucket.w, replicas);
 }
 
-/** The first is the highest; infinite for 0, undefined when there are fewer values. */
+/** Returns the nth highest value, counting from 1. Returns infinity for 0, and undefined if there are fewer values. */
 function nthHighest(values: readonly number[], nth: number): number | undefined {
   if (nth === 0) return Number.POSITIVE_INFINITY;
   return [...values].sort((one, other) => other - one)[nth - 1];

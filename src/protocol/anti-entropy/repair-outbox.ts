@@ -47,7 +47,7 @@ export class RepairOutbox {
     return body.length;
   }
 
-  /** Sends a message that promises which records this node holds: it leaves only when everything merged so far is durable. */
+  /** Sends a message that states which records this node holds. It is held back until everything merged so far is durable. */
   sendAfterPersist(to: NodeId, message: RepairMessage): void {
     this.#afterPersist.push({ to, body: encode(repairMessage, message) });
   }

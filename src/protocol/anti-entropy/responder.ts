@@ -1,9 +1,9 @@
 /**
- * The answering side of anti-entropy: answers every request from the present records of this node and keeps no state, so that
+ * The responder side of anti-entropy. It serves every request from this node's current records and keeps no state, so that
  * lost, repeated and late requests are harmless and any number of peers may ask.
  *
  * Invariants:
- * - an answer is bounded: records fill at most one frame (`RecordPacker`), and the answer says where to continue;
+ * - a response is bounded: records fill at most one frame (`RecordPacker`), and the response says where to continue;
  * - ranges are compared only between nodes with the same members and slots for the group (`layout`).
  */
 
@@ -129,7 +129,7 @@ export class RepairResponder {
 
   /**
    * Drops records that another replica has already purged. All replicas held these tombstones when it did (see `purge.ts`); this
-   * one missed the order, or came back with them from its disk.
+   * one missed the purge command, or reloaded them from its disk.
    */
   applyNotes(notes: readonly PurgeNote[]): void {
     for (const { bucketId, slot, throughMs } of notes)
@@ -210,7 +210,7 @@ const OURS = 1;
 const THEIRS = 2;
 const BOTH = 3;
 
-/** Which side needs the other's records of one token, according to their versions (both in the order of their keys). */
+/** Returns whose records of one token must be sent to the other side, judging by their versions (both in key order). */
 function compareToken(
   theirs: readonly number[],
   theirStart: number,

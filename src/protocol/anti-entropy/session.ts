@@ -1,14 +1,14 @@
 /**
- * One comparison of this node with one other replica of a group, over all buckets of the group: the asking side.
+ * The initiator side of one comparison between this node and one other replica of a group, over all buckets of the group.
  *
  * It descends the Merkle tree only where the two differ. Where one side has nothing, the other's records move at once; where both
- * have few, a list of tokens and versions decides which records move, and in which direction; otherwise the sixteen parts are
+ * have few, a list of tokens and versions decides which records move, and in which direction; otherwise the sixteen children are
  * compared. Remaining work is on stacks, the deepest first, so that they stay short however much differs. Several requests are in
  * flight at a time, each about many ranges; every one is answered or the session ends.
  *
  * Invariants:
  * - at most `WINDOW` requests are in flight, each bounded in bytes and in scanned records;
- * - sent and received bytes are taken from the node's allowance; when it is used up the session waits.
+ * - sent and received bytes count against the node's rate limit (`Allowance`); when that is used up the session waits.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { MutationBatch, NodeId } from '../quorum/types.js';
@@ -19,15 +19,15 @@ import type { RepairOutbox } from './repair-outbox.js';
 import type { RepairResponder } from './responder.js';
 import type { RepairedBucket, ReplicaContents } from './types.js';
 
-/** Requests in flight: enough to hide a round trip, few enough that the other side's work stays in small portions. */
+/** The maximum number of requests in flight: enough to hide a round trip, few enough to keep the responder's bursts of work short. */
 const WINDOW = 4;
-/** Ranges in one request to compare: their digests take some kilobytes. */
+/** The maximum number of ranges in one `compare` request. Their digests take a few kilobytes. */
 const MAX_COMPARED_RANGES = 128;
 /** Records scanned for one request. A single range may have more. */
 const MAX_WALKED_RECORDS = 8192;
-/** Records in the lists of one request: some ten kilobytes. */
+/** The maximum number of records in one `list` request, on the order of ten kilobytes. */
 const MAX_LISTED_RECORDS = 2048;
-/** Ranges in one request for records. */
+/** The maximum number of ranges in one `want` request. */
 const MAX_WANTED_RANGES = 1024;
 /** Up to this number of records on both sides a list costs no more than sixteen digests. */
 const LIST_RECORDS = 8;
@@ -42,7 +42,7 @@ interface Differing {
   readonly bucketId: number;
   readonly level: number;
   readonly index: number;
-  /** Number of records here when it was found. */
+  /** The number of local records in the range when the difference was found. */
   readonly ownCount: number;
 }
 
@@ -53,7 +53,7 @@ type Asked =
       readonly kind: 'compare';
       readonly sentAtMs: number;
       readonly ranges: readonly Differing[];
-      /** Own counts of each range's children; empty above the slots. */
+      /** The local record counts of each range's children. Empty above the slot level. */
       readonly counts: readonly (readonly number[])[];
     }
   | {
@@ -82,7 +82,7 @@ export interface SessionOptions {
   readonly responder: RepairResponder;
   readonly allowance: Allowance;
   readonly salt: number;
-  /** Gives every request its number. */
+  /** Returns the id for the next request. */
   readonly nextId: () => number;
 }
 
@@ -133,12 +133,12 @@ export class RepairSession {
       .filter((bucketId) => !this.#incomplete.has(bucketId));
   }
 
-  /** Compared buckets with received records that this node could not take. */
+  /** Compared buckets with received records that this node could not accept. */
   get untakenBuckets(): ReadonlySet<number> {
     return this.#untaken;
   }
 
-  /** When the oldest request in flight was sent; Infinity: there is none. */
+  /** When the oldest request in flight was sent, or Infinity if there is none. */
   get waitingSinceMs(): number {
     let since = Number.POSITIVE_INFINITY;
     for (const asked of this.#asked.values()) since = Math.min(since, asked.sentAtMs);
@@ -164,7 +164,7 @@ export class RepairSession {
     this.#asked.clear();
   }
 
-  /** Handles an answer; false: it does not belong to a request of this session. */
+  /** Handles a response. Returns false if it does not belong to a request of this session. */
   answer(message: RepairAnswer, sizeBytes: number, nowMs: number, timeMs: number): boolean {
     const asked = this.#asked.get(message.id);
     if (asked === undefined) return false;
@@ -286,7 +286,7 @@ export class RepairSession {
     );
   }
 
-  /** Sends as much as window and allowance permit. */
+  /** Sends as many requests as the window and the rate limit permit. */
   pump(nowMs: number): void {
     while (
       !this.#abandoned &&
@@ -301,7 +301,7 @@ export class RepairSession {
     }
   }
 
-  /** Sends a request of digests, names or versions. */
+  /** Sends a request that carries only digests, range names or versions. */
   #sendCompared(request: RepairRequest): void {
     const { outbox, allowance } = this.#options;
     const sizeBytes = outbox.send(this.peer, request);

@@ -14,15 +14,15 @@ export interface RepairedBucket {
   readonly bucketId: number;
   /** Its replicas are the first n members of a group. */
   readonly n: number;
-  /** False: replicas are not compared, and nothing is purged. */
+  /** If false, replicas are not compared, and nothing is purged. */
   readonly antiEntropy: boolean;
   /** Records up to this version were flushed. Two nodes compare a bucket only when they agree on it. */
   readonly flushedThrough: number;
 }
 
 /**
- * `purged`: a dead record that this replica has already purged; its sender may do the same. `replaced`: it may have been replaced
- * by one that was removed here without a tombstone (`removal-knowledge.ts`).
+ * `purged` means a dead record that this replica has already purged, so its sender may purge it too. `replaced` means that the
+ * record may have been replaced by one that was removed here without a tombstone (`removal-knowledge.ts`).
  */
 export type RepairMergeResult = MergeResult | 'purged' | 'replaced';
 
@@ -43,7 +43,7 @@ export type RecordVisitor = (token: number, key: Buffer, record: QuorumRecord) =
 export interface ReplicaContents {
   /** The open eventual buckets, by id. */
   buckets(): readonly RepairedBucket[];
-  /** Kept incrementally: the call is cheap. 0 when the slot is empty. */
+  /** Returns the slot's digest, or 0 if the slot is empty. It is maintained incrementally, so the call is cheap. */
   digestOfSlot(bucketId: number, slot: number): number;
   /** Number of records in a slot, including dead ones; the call is cheap. */
   keyCountInSlot(bucketId: number, slot: number): number;
@@ -55,8 +55,8 @@ export interface ReplicaContents {
    * Merges a record of another replica, as `QuorumStore.merge` does, except for records of absent keys in a slot that has been
    * purged: a dead one that the purge covers (`max(version's time, expiry) <= purgedThroughMs`) is `purged`, a live one is taken.
    * A live one can be missing here because it was evicted or lost; it cannot be older than a purged tombstone, because every
-   * replica held that tombstone when it was purged. `seenMs`: the record's holder has seen everything that was here then, so
-   * records removed and not used since have not replaced it.
+   * replica held that tombstone when it was purged. The record's holder has seen everything that was here at `seenMs`, so it was
+   * not replaced by any removed record that was last used before then.
    */
   mergeRepaired(
     bucketId: number,
@@ -67,13 +67,13 @@ export interface ReplicaContents {
     nowMs: number,
     seenMs: number,
   ): RepairMergeResult;
-  /** May the slot hold dead records? The call is cheap; it may return true in doubt, but not forever. */
+  /** Returns whether the slot may hold dead records. The call is cheap; it may return a false positive, but not forever. */
   deadInSlot(bucketId: number, slot: number): boolean;
-  /** Does the slot hold a record that `purge` with this time would drop? Scans the slot. */
+  /** Scans the slot and returns whether it holds a record that `purge` with this time would drop. */
   deadBefore(bucketId: number, slot: number, throughMs: number): boolean;
   /**
-   * Drops the slot's dead records with `max(version's time, expiry) <= throughMs` and remembers the time, which never goes back.
-   * With a digest: only while the slot's digest equals it. Returns the number of dropped records; -1: the digest differs.
+   * Drops the slot's dead records with `max(version's time, expiry) <= throughMs` and remembers that time, which never decreases.
+   * If `digest` is given, the slot's digest must equal it. Returns the number of dropped records, or -1 if the digest differs.
    */
   purge(bucketId: number, slot: number, digest: number | undefined, throughMs: number): number;
   /** The time up to which the slot has been purged; 0: never. */
@@ -89,7 +89,7 @@ export interface RemovingBucket {
 
 /** What replicas know of each other's records of such a bucket. Times are of this process's monotonic clock. */
 export interface ReplicaKnowledge {
-  /** All other replicas have seen everything that was here then. */
+  /** All other replicas have seen everything that this node had at this time. */
   readonly seenByAllMs: number;
   /** Every write acknowledged up to this version is here, or was removed. */
   readonly learnedVersion: number;
@@ -101,7 +101,7 @@ export interface ReplicaKnowledge {
 export interface RemovalContents {
   removingBuckets(): readonly RemovingBucket[];
   highestVersion(bucketId: number): number;
-  /** When the records removed from a slot were last used; 0: by an earlier process. */
+  /** Returns when the records removed from a slot were last used, or 0 if that was in an earlier process. */
   removedUsedMs(bucketId: number, slot: number): number;
   /** When a record was last accepted long after it was written, other than by a comparison. */
   takenLateMs(bucketId: number): number;
@@ -113,9 +113,9 @@ export interface RemovalContents {
 /** A group of the cluster map in which this node may be a replica, or a part of one whose replicas change. */
 export interface RepairGroup {
   readonly group: number;
-  /** In order of preference, followed by members that leave. */
+  /** The members in order of preference, followed by those that are leaving. */
   readonly members: readonly NodeId[];
-  /** Ascending. */
+  /** The group's slots, in ascending order. */
   readonly slots: readonly number[];
   /** Present while the replicas of any bucket change here. */
   readonly changing?: ChangingReplicas;
@@ -132,18 +132,18 @@ export interface ChangingReplicas {
   readonly leaving: readonly NodeId[];
   /** Leaving nodes that were already down when they were told to leave. */
   readonly givenUp: readonly NodeId[];
-  /** By bucket. */
+  /** The replicas by bucket id. */
   readonly buckets: ReadonlyMap<number, ReplicasOfBucket>;
 }
 
 export interface ReplicasOfBucket {
-  /** Old and new ones. */
+  /** Both the old and the new replicas. */
   readonly all: readonly NodeId[];
   readonly before: readonly NodeId[];
-  /** The values before the change. */
+  /** The values of `r` and `w` before the change. */
   readonly r: number;
   readonly w: number;
-  /** The bucket evicts records by itself: a record that finds no room is not a loss. */
+  /** Whether the bucket evicts records. If so, a record for which there is no space does not count as lost. */
   readonly evicts: boolean;
   /** Replicas that must get everything before the change is over. */
   readonly fills: readonly NodeId[];
@@ -165,13 +165,13 @@ export interface OutgoingRepair {
 
 /** The effects of the core, to be carried out in this order. */
 export interface AntiEntropyEffects {
-  /** Already merged into the contents; to be appended to the journal. */
+  /** Batches to append to the journal. They are already merged into the contents. */
   readonly journal: readonly MutationBatch[];
-  /** To be sent at once. */
+  /** Messages to send at once. */
   readonly messages: readonly OutgoingRepair[];
   /**
-   * These promise which records this node holds: to be sent only once the journal, with everything merged so far by any part, is
-   * synced. Tombstones are purged because of them.
+   * Messages that state which records this node holds. Tombstones are purged on their strength, so they must be sent only after
+   * the journal is synced, including everything that any component has merged so far.
    */
   readonly messagesAfterPersist: readonly OutgoingRepair[];
 }
@@ -179,22 +179,22 @@ export interface AntiEntropyEffects {
 export interface AntiEntropyOptions {
   readonly self: NodeId;
   readonly contents: ReplicaContents;
-  /** The same records; absent where no bucket evicts any. */
+  /** Access to the removal state of the same records. Absent where no bucket evicts. */
   readonly removals?: RemovalContents;
   readonly random: () => number;
   /** Time between two comparisons of one pair of replicas, and between two searches for records to purge. */
   readonly intervalMs: number;
-  /** Bytes a second, sent and received, for the sessions that this node starts. */
+  /** The rate limit for the sessions that this node starts, counting both sent and received bytes. */
   readonly maxBytesPerSecond: number;
   /** A session ends when a request has been unanswered for this time. */
   readonly answerTimeoutMs: number;
-  /** Dead records are kept for at least this time. Greater than the greatest age of hints and than the time-out of any request. */
+  /** Dead records are kept for at least this time. It exceeds the maximum age of hints and the timeout of any request. */
   readonly graceMs: number;
   /** A version further ahead of this node's time is refused. */
   readonly maxClockDriftMs: number;
   /**
-   * Present when this node has lost its disk: it is informed of every comparison. Until it is filled this node itself asks all
-   * other replicas, soon, and in all buckets, even where replicas are not compared otherwise.
+   * Set if this node has lost its disk, and informed of every comparison. Until it is filled, this node promptly initiates
+   * comparisons with all other replicas, in all buckets, even those that are not otherwise compared.
    */
   readonly filling?: Filling | undefined;
   /** Informed of every comparison while replicas change. */
@@ -215,7 +215,7 @@ export interface AntiEntropyStatistics {
   readonly bytesMoved: number;
   /** Records sent and received in own sessions. */
   readonly keysMoved: number;
-  /** Records of other replicas that this one took, in sessions of either side. */
+  /** Records that this replica accepted from others, in sessions started by either side. */
   readonly keysMended: number;
   /** Dead records dropped for good. */
   readonly purged: number;

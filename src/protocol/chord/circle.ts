@@ -1,8 +1,8 @@
 /** Positions on a circle. Clockwise means ascending, and the last position is followed by 0. */
 
 /**
- * Is a position on the arc that leads clockwise from one position to another, both ends excluded? An arc from a position to
- * itself is the whole circle.
+ * Returns whether a position lies on the clockwise arc from `from` to `to`, both ends excluded. An arc from a position to itself
+ * is the whole circle.
  */
 export function isBetween(from: number, position: number, to: number): boolean {
   return from < to ? from < position && position < to : from < position || position < to;

@@ -2,8 +2,8 @@
  * A member of a ring without a master: Chord (Stoica et al., 2001), with the maintenance that makes it correct (`place.ts`).
  * Messages and time are the input, messages the output.
  *
- * A position belongs to the first member at or after it. Each member knows its next ones, the one before it, and some distant
- * ones. A member is one position of a node; `ChordNode` is a node with several.
+ * A position belongs to the first member at or after it. Each member knows its successors, its predecessor, and some distant
+ * members (fingers). A member is one position of a node; `ChordNode` is a node with several.
  *
  * The caller's duties:
  * - it calls `begin` on each of the first members, with all of them, and `join` on every later one, with some members of the
@@ -28,17 +28,17 @@ import type {
   SentMessage,
 } from './types.js';
 
-/** Number of nearer members in an answer: the searcher continues with the next one when the nearest is dead. */
+/** The number of closer members in a response. The searcher continues with the next one if the closest is dead. */
 const CLOSER_MEMBERS = 3;
 
 export interface ChordOptions {
   readonly self: RingMember;
-  /** Positions on the ring. */
+  /** The number of positions on the ring. */
   readonly size: number;
   /** Number of different nodes in the list of successors: more than are likely to die before the ring notices. */
   readonly successors: number;
   readonly timing: ChordTiming;
-  /** From 0 to 1: spreads the messages of different members over time. */
+  /** Returns a random number from 0 to 1, used to spread the messages of different members over time. */
   readonly random: () => number;
   readonly nowMs: number;
 }
@@ -62,7 +62,7 @@ export class ChordCore {
   #nextUpkeepMs: number;
   #isStabilizing = false;
   #isRenewing = false;
-  /** Members to ask for a way into the ring; empty: this member is already in it. */
+  /** The members through which to join the ring. Empty once this member has joined. */
   #contacts: readonly RingMember[] = [];
 
   constructor(options: ChordOptions) {
@@ -141,7 +141,7 @@ export class ChordCore {
       question.answered(message.answer);
       return;
     }
-    // A member without a place on the ring knows nothing useful.
+    // A member that has not joined the ring yet knows nothing useful.
     if (!this.isMember) return;
     if (message.kind === 'ask') {
       const answer = this.#answerFor(message.target);
@@ -259,7 +259,10 @@ export class ChordCore {
     );
   }
 
-  /** A member belongs between this one and its successor. It may be dead: it counts once it has answered. */
+  /**
+   * Probes a member that belongs between this one and its successor. It may be dead, so it becomes the successor only once it has
+   * responded.
+   */
   #followNearer(member: RingMember): void {
     this.#isStabilizing = true;
     this.#ask(
@@ -290,7 +293,7 @@ export class ChordCore {
     this.#stabilize();
   }
 
-  /** Another member has this one as its successor. */
+  /** Handles a notification from a member that has this one as its successor. */
   #rectify(member: RingMember): void {
     const before = this.#place.predecessor;
     if (this.#place.precede(member) || before === undefined) return;

@@ -24,7 +24,10 @@ export class Fingers {
     return [...distinct.values()];
   }
 
-  /** Updates fingers from the successors, and returns the next finger that must be looked up; undefined: the ring is too small for any. */
+  /**
+   * Updates the fingers that the successors cover, and returns the next finger that must be looked up. Returns undefined if the
+   * ring is so small that none must be.
+   */
   renew(successors: readonly RingMember[]): { readonly finger: number; readonly target: number } | undefined {
     const last = successors.at(-1);
     if (last === undefined) {

@@ -9,7 +9,7 @@ import type { NodeId } from '../log-core.js';
 import { distance, isBetween } from './circle.js';
 import type { Located, RingAnswer, RingMember, RingPlace } from './types.js';
 
-/** The member to ask next, or the result; undefined: no remaining member could help. */
+/** The member to query next, or the result. Undefined if no remaining member could help. */
 export type LookupStep = { readonly ask: RingMember } | { readonly found: Located } | undefined;
 
 export class Lookup {
@@ -17,14 +17,14 @@ export class Lookup {
   readonly #size: number;
   readonly #answers = new Map<number, RingPlace>();
   readonly #dead = new Set<number>();
-  /** Members before the target that were named in answers. */
+  /** Members before the target that were named in responses. */
   readonly #before = new Map<number, RingMember>();
   /** Members from the target on, in their order: the first that is alive is responsible. */
   #from: readonly RingMember[] = [];
   #searcher: NodeId | undefined;
   #hops = 0;
 
-  /** `members`: some to begin with. */
+  /** `members` are the members to start the search from. */
   constructor(target: number, size: number, members: readonly RingMember[] = []) {
     this.target = target;
     this.#size = size;
@@ -80,7 +80,7 @@ export class Lookup {
     }
     const index = this.#from.findIndex((other) => other.position === member.position);
     if (index >= 0) {
-      // Another member has joined before it; unless that one is dead, and this one has not noticed.
+      // Another member has joined just before this one and is responsible, unless it has died without this one noticing.
       this.#from = [...(predecessor === undefined ? [] : [predecessor]), ...this.#from.slice(index)];
       return;
     }
@@ -96,7 +96,7 @@ export class Lookup {
     for (const other of closer) this.#before.set(other.position, other);
   }
 
-  /** Is the target after the first member, and not after the second? */
+  /** Returns whether the target is after the first member and not after the second. */
   #isIn(first: RingMember, second: RingMember): boolean {
     return this.target === second.position || isBetween(first.position, this.target, second.position);
   }

@@ -38,7 +38,7 @@ export class ChordNode {
     for (const core of this.members) core.begin(members);
   }
 
-  /** Adds positions, through members of the ring. */
+  /** Adds positions, which join the ring through `contacts`. */
   join(positions: readonly number[], contacts: readonly RingMember[]): void {
     for (const core of this.#add(positions)) core.join(contacts);
   }
@@ -67,7 +67,7 @@ export class ChordNode {
     this.#carryOut();
   }
 
-  /** `to`: the position that the message is for. */
+  /** Delivers a message to this node's member at position `to`. */
   receive(from: RingMember, to: number, message: ChordMessage, nowMs: number): void {
     this.#nowMs = nowMs;
     this.#cores.get(to)?.receive(from, message, nowMs);

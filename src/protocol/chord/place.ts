@@ -1,17 +1,17 @@
 /**
- * A member's place on the ring: the next members, and the one before it. It changes by the rules of Zave, 'Reasoning about
+ * A member's neighbours on the ring: its successors and its predecessor. They change by the rules of Zave, 'Reasoning about
  * identifier spaces: How to make Chord correct' (2017):
  *
  * - a ring begins with more nodes than a list of successors has, and all of these know each other;
  * - a new member takes over the whole list of the member before it, and only when it belongs directly after that one;
- * - a successor counts after it has answered, and sends its list; a dead one is dropped, and the others move up;
+ * - a successor counts only after it has responded with its list; a dead one is dropped, and the others move up;
  * - a predecessor is replaced by a nearer one at once, and by another one only when it is dead.
  *
  * Invariant, as long as no list loses all its members at once: each list has a living member, and none skips any of the first
  * members of the ring. So there is one ring, in order, and every member can reach it.
  *
  * Departures from the paper:
- * - after members have died a list is shorter for a while. There it is filled up with unused positions;
+ * - after members have died a list is shorter for a while. In the paper it is padded with unused positions;
  * - a node with several positions is as many members, which die together. So a list has no fixed length: it continues, without a
  *   gap, until it includes enough other nodes.
  */
@@ -42,7 +42,7 @@ export class Place implements RingPlace {
     this.predecessor = others.at(-1);
   }
 
-  /** Enters the ring after this member, which has these successors. False: there are others in between. */
+  /** Enters the ring right after `before`, which has these successors. Returns false if other members lie in between. */
   enter(before: RingMember, successors: readonly RingMember[]): boolean {
     const next = successors[0] ?? before;
     if (!isBetween(before.position, this.#self, next.position)) return false;
@@ -51,23 +51,26 @@ export class Place implements RingPlace {
     return true;
   }
 
-  /** The next member has answered, with its own successors. */
+  /** Adopts a member that has responded as the first successor, followed by its own successors. */
   follow(successor: RingMember, successors: readonly RingMember[]): void {
     this.successors = this.#listOf([successor, ...successors]);
   }
 
-  /** The first successor is dead. */
+  /** Drops the first successor, which is dead. */
   dropFirst(): void {
     this.successors = this.successors.slice(1);
   }
 
-  /** Does a member belong between this one and its successor? */
+  /** Returns whether a member belongs between this one and its successor. */
   isNearerSuccessor(member: RingMember | undefined): member is RingMember {
     const next = this.successors[0]?.position ?? this.#self;
     return member !== undefined && isBetween(this.#self, member.position, next);
   }
 
-  /** Another member has this one as its successor. False: it may replace the present predecessor only when that is dead. */
+  /**
+   * Offers a member that has this one as its successor as the predecessor. Returns false if it may replace the current
+   * predecessor only once that is dead.
+   */
   precede(member: RingMember): boolean {
     const before = this.predecessor;
     if (before !== undefined && !isBetween(before.position, member.position, this.#self))

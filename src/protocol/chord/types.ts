@@ -1,4 +1,4 @@
-/** The messages between members of a ring, and their knowledge. */
+/** The messages between members of a ring, and what each member knows about the ring. */
 import type { NodeId } from '../log-core.js';
 
 /** A position on the ring and its node. A node with several virtual nodes is several members. */
@@ -8,14 +8,14 @@ export interface RingMember {
   readonly node: NodeId;
 }
 
-/** A member's knowledge of its place. */
+/** A member's view of its neighbours on the ring. */
 export interface RingPlace {
   readonly predecessor: RingMember | undefined;
   /** The next members clockwise, the nearest first and without a gap; without the member itself. */
   readonly successors: readonly RingMember[];
 }
 
-/** A member's answer to a search for a position. */
+/** A member's response to a lookup of a position. */
 export interface RingAnswer extends RingPlace {
   /** Known members before the requested position, the nearest first. */
   readonly closer: readonly RingMember[];
@@ -46,7 +46,7 @@ export interface ChordTiming {
   readonly timeoutMs: number;
 }
 
-/** The member that is responsible for a position, and its place: the members after it hold replicas. */
+/** The member that is responsible for a position, and its neighbours. Its successors hold the replicas. */
 export interface Located extends RingPlace {
   readonly owner: RingMember;
   /** Number of members of other nodes that were asked. */

@@ -1,8 +1,8 @@
 /**
- * Changes of the kept hints as bytes, for the journal: after a restart they are carried out again, oldest first.
+ * The binary encoding of changes to the stored hints, for the journal. After a restart they are replayed, oldest first.
  *
- * Carrying a change out twice does nothing more than once, and a removal removes nothing that is newer; so a checkpoint may hold
- * changes that are carried out again.
+ * Changes are idempotent, and a removal never removes anything newer, so a checkpoint may already include changes that are
+ * replayed.
  */
 import { buffer, type Codec, listOf, record, text, variants, varint } from '../../base/codec.js';
 import { mutationBatch } from '../quorum/codec.js';
@@ -14,7 +14,7 @@ export const hintChange: Codec<HintChange> = variants('kind', {
   drop: [3, { target: text }],
 });
 
-/** Carries out a change that the journal kept. */
+/** Applies a change that was read from the journal. */
 export function applyHintChange(store: HintStore, change: HintChange): void {
   if (change.kind === 'add') store.add(change.target, change.batch);
   else if (change.kind === 'remove') store.remove(change.target, change.names);

@@ -31,11 +31,11 @@ import type {
 
 /** Bytes of one batch: large enough to be cheap, small enough to let other messages pass. */
 const MAX_REPLAY_BYTES = 128 * 1024;
-/** Pause for a node after a failure, and after a round that left hints behind. */
+/** The delay before the next batch to a node after a failure, or after a round that left hints behind. */
 const RETRY_MS = 1000;
-/** Interval at which the hints of unreachable nodes are searched for old ones. */
+/** The interval at which the hints for unreachable nodes are scanned for expired ones. */
 const SWEEP_INTERVAL_MS = 60_000;
-/** Unused allowance is kept for this time: enough for a coarse tick. */
+/** The burst window of the rate limit, long enough for a coarse tick. */
 const ALLOWANCE_MS = 250;
 
 const NOTHING: HandoffEffects = { changes: [], replays: [], lacking: [] };
@@ -54,7 +54,7 @@ interface Target {
   from: number;
   /** No batch is sent before this time. */
   notBeforeMs: number;
-  /** Beginning of the next search for old hints. */
+  /** Where the next scan for expired hints starts. */
   sweepFrom: number;
 }
 
@@ -80,7 +80,7 @@ export class HintHandoff {
 
   constructor(options: HandoffOptions) {
     this.#options = options;
-    // Begins at random, so that an acknowledgement to an earlier process of this node is not mistaken for one to this process.
+    // Ids start at random, so that an acknowledgement to an earlier process of this node is not mistaken for one to this process.
     this.#nextId = Math.floor(options.random() * 2 ** 32);
   }
 
@@ -139,7 +139,7 @@ export class HintHandoff {
     this.#counters.failedReplays++;
   }
 
-  /** The node has left for good. */
+  /** Drops all hints for a node that has left the cluster permanently. */
   dropTarget(target: NodeId): void {
     this.#targets.delete(target);
     if (this.#options.store.bytes(target) === 0) return;
@@ -148,8 +148,8 @@ export class HintHandoff {
   }
 
   /**
-   * The target has acknowledged a batch, durably. `notTaken`: indexes of hints that it could not take yet (their versions are
-   * ahead of its clock): they are kept.
+   * Handles the target's durable acknowledgement of a batch. `notTaken` has the indexes of hints that it could not accept yet,
+   * because their versions are ahead of its clock; these are kept.
    */
   replayed(target: NodeId, id: number, notTaken: readonly number[]): void {
     const state = this.#targets.get(target);
@@ -161,7 +161,7 @@ export class HintHandoff {
     this.#counters.replayed += names.length;
     state.underWay = undefined;
     state.from = underWay.next;
-    // Hints that remain after a whole round were refused: they are not offered again at once.
+    // Hints that remain after a whole round were rejected, so they are not offered again at once.
     if (underWay.next === 0) state.notBeforeMs = this.#nowMs + RETRY_MS;
     else this.#send(target, state);
   }

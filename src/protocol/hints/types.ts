@@ -7,7 +7,7 @@
  */
 import type { MutationBatch, NodeId } from '../quorum/types.js';
 
-/** Names a kept mutation, as long as the version matches. */
+/** Identifies a stored mutation. It no longer matches once a newer version has replaced that mutation. */
 export interface HintName {
   readonly bucketId: number;
   readonly key: Buffer;
@@ -25,7 +25,7 @@ export interface HintPage {
 
 /** The stored hints: the newest for each node, bucket and key. */
 export interface HintStore {
-  /** Keeps each mutation of a batch, unless a newer one is already kept. False: the node is not known. */
+  /** Stores each mutation of a batch, unless a newer one is already stored. Returns false if the node is not known. */
   add(target: NodeId, batch: MutationBatch): boolean;
   /**
    * Hints for a node, starting at `from` (0: the first ones): as many as fit, at least one; undefined when there is none. Hints
@@ -61,7 +61,7 @@ export interface HintReplay {
 
 /** The effects of the core, to be carried out in this order. */
 export interface HandoffEffects {
-  /** Already applied to the store; to be appended to the journal. */
+  /** Changes to append to the journal. They are already applied to the store. */
   readonly changes: readonly HintChange[];
   /** Call `replayed` with the id once the target has acknowledged the batch, durably; `failed` when it will not. */
   readonly replays: readonly HintReplay[];
@@ -72,9 +72,12 @@ export interface HandoffEffects {
 export interface HandoffOptions {
   readonly store: HintStore;
   readonly random: () => number;
-  /** Bytes of hints kept for one node; past it new ones are dropped. */
+  /** The maximum bytes of hints stored for one node. Beyond it, new hints are dropped. */
   readonly maxHintBytesPerTarget: number;
-  /** Hints older than this are dropped. At most the grace of tombstones: an older one could bring a deleted key back. */
+  /**
+   * Hints older than this are dropped. It must not exceed the tombstone grace period, since an older hint could bring a deleted
+   * key back.
+   */
   readonly maxHintAgeMs: number;
   /** Bytes sent per second, over all nodes. */
   readonly maxBytesPerSecond: number;
@@ -84,7 +87,7 @@ export interface HandoffOptions {
 
 /** Counters since the start, for metrics and tests. */
 export interface HandoffStatistics {
-  /** Mutations kept, handed over and acknowledged, dropped for lack of room, dropped because of their age. */
+  /** The numbers of mutations that were stored, handed over and acknowledged, dropped for lack of space, and dropped as too old. */
   readonly kept: number;
   readonly replayed: number;
   readonly overflowed: number;

@@ -1,6 +1,6 @@
 /**
- * The log of entries that this member has accepted, on their way to the disk and back. Gaps are filled with empty entries, which
- * are written again, with all later ones, when an entry arrives for them.
+ * Tracks the entries that this member has accepted while they are written to disk and read back for applying. Gaps are filled
+ * with empty entries, which are written again, with all later ones, when an entry arrives for them.
  *
  * Invariants:
  * - entries are handed out for applying when they and all earlier ones are decided and durable: they never change again;
@@ -37,9 +37,9 @@ export class AcceptedLog {
   handed: number;
   /** Entries after this index are complete in this log; a snapshot may have replaced earlier ones. */
   wholeFrom: number;
-  /** Decided no-ops at the end must be written too. */
+  /** Whether the log must be extended with the decided no-ops at its end. */
   extends = false;
-  /** Entries from here on wait until the state that is written with the next ones is durable. */
+  /** Entries from this index on are not applied until the state that the next sync writes is durable. */
   heldFrom = Number.POSITIVE_INFINITY;
 
   constructor(
@@ -122,7 +122,7 @@ export class AcceptedLog {
     this.heldFrom = Number.POSITIVE_INFINITY;
   }
 
-  /** Holds a message back until everything handed out so far is durable; false: it already is. */
+  /** Holds messages to this member back until everything handed out so far is durable. Returns false if it already is. */
   leave(toSelf: readonly InstanceMessage[]): boolean {
     const last = this.#syncs.pop();
     if (last === undefined) return false;
@@ -137,7 +137,7 @@ export class AcceptedLog {
     return sync;
   }
 
-  /** The next portion of entries to apply. */
+  /** Returns the next batch of entries to apply. */
   takeCommitted(decided: number): readonly LogEntry[] {
     const done = this.doneOf(decided);
     if (done <= this.handed) return NO_ENTRIES;

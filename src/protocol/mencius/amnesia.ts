@@ -1,7 +1,9 @@
 /**
- * A member whose log was damaged. It may no longer know its promises and accepted values, nor which of its turns it has used.
+ * Recovery of a member whose log was damaged. It may no longer know its promises and accepted values, nor which of its turns it
+ * has used.
  *
- * 1. At first it takes part in nothing (`SILENT`), and learns decided values, until all others have reported how far they are.
+ * 1. At first it takes part in nothing (`SILENT`), and learns decided values, until all others have reported the extent of their
+ *    logs.
  * 2. Then it takes part again. Up to a bound, after everything that it can have forgotten, it accepts only in ballots above all
  *    earlier ones, and its reports of accepted values are *partial*: a member that revokes turns there needs a majority of other
  *    promises, or the promises of all members. Its own turns are not used but revoked.
@@ -17,15 +19,18 @@ import type { NodeId } from '../log-core.js';
 import { CHANGE_DISTANCE } from './configurations.js';
 import type { Forgotten } from './promises.js';
 
-/** The order tag of a member that does not know its promises. No real order has this number, so no member counts turns together with it. */
+/**
+ * The order tag of a member that does not know its promises. No real order has this tag, so no member decides anything together
+ * with it.
+ */
 export const SILENT = 0x7fff_ffff;
 
 /** A member can have used at most this number of ballots that none of the others has heard of. */
 export const BALLOTS_SKIPPED = 2 ** 20;
 
-/** A member's report of its own extent. */
+/** A member's report of how far its instances and ballots reach. */
 export interface Extent {
-  /** The last known instance: no later one was accepted there. */
+  /** The last instance that the member knows of. It has accepted no later one. */
   readonly reach: number;
   readonly highestBallot: number;
 }
@@ -37,7 +42,7 @@ export class Amnesia {
     this.#extents.set(from, extent);
   }
 
-  /** Undefined: some of the others have not reported their extent yet. */
+  /** Returns the bound on what this member may have forgotten, or undefined until all others have reported their extent. */
   boundFor(others: readonly NodeId[], own: Extent): Forgotten | undefined {
     const extents = [own];
     for (const other of others) {

@@ -43,7 +43,7 @@ const KINDS = {
 } as const satisfies Record<MenciusPart['kind'], number>;
 const PARTIAL_PROMISE = 12;
 
-/** No member sends more turns at once. */
+/** The maximum number of turns in one range. */
 const MAX_TURNS = 65_536;
 
 function writeTurns(writer: ByteWriter, { from, through, step }: Turns): void {

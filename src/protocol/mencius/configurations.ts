@@ -23,10 +23,10 @@ function areSame(a: readonly NodeId[], b: readonly NodeId[]): boolean {
 
 export class Configurations {
   #known: readonly ConfigurationAt[];
-  /** 0: no change is in progress. */
+  /** The instance at which the change in progress ends, or 0 if there is none. */
   boundary: number;
 
-  /** `changedAt`: the last entry before it that has changed the members. */
+  /** `changedAt` is the index of the last entry, as of `first`, that changed the members. */
   constructor(first: ConfigurationAt, changedAt: number) {
     this.#known = [first];
     this.boundary = first.configuration.outgoing.length > 0 ? changedAt + CHANGE_DISTANCE : 0;
@@ -61,11 +61,11 @@ export class Configurations {
     return outgoing.length > 0 ? outgoing : voters;
   }
 
-  /** Called when the instance is decided. True: it changes the members. */
+  /** Processes a decided instance. Returns whether it changes the members. */
   decided(index: number, payload: Buffer): boolean {
     if (!isConfigurationPayload(payload) || index <= this.latestIndex) return false;
     const present = this.at(index).voters;
-    // The time of the change depends on the previous members, which must be found out first (`MenciusCore.foundMembers`).
+    // When the change takes effect depends on the previous members, which must be learned first (`MenciusCore.foundMembers`).
     if (present.length === 0) return false;
     const { voters, learners } = decodeConfiguration(payload);
     if (areSame(voters, present)) this.#add(index, { voters, outgoing: [], learners });
@@ -77,7 +77,10 @@ export class Configurations {
     return true;
   }
 
-  /** The state was replaced by one as of this index. `boundary`: where the change in progress ends. */
+  /**
+   * Resets the configurations after the state was replaced by one as of `first.index`. `boundary` is where the change in progress
+   * ends.
+   */
   restore(first: ConfigurationAt, boundary = 0): void {
     this.#known = [first];
     this.boundary = boundary;

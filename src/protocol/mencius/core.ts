@@ -4,8 +4,8 @@
  * Source: Mao, Junqueira and Marzullo, "Mencius: Building Efficient Replicated State Machines for WANs" (2008). The entry with
  * index i of the log is the value decided by instance i (`instances.ts`). Members take turns, so each one proposes in instances
  * of its own. A member that is behind the others skips its earlier turns, and says so with its next message; the log continues
- * when all earlier turns are known. The member with the duty (`presence.ts`) revokes the turns of silent members, a range at a
- * time and some in advance.
+ * when all earlier turns are known. The leader, which is only responsible for maintenance (`presence.ts`), revokes the turns of
+ * silent members, a range at a time and some in advance.
  *
  * The parts: `own-turns.ts` (which turns this member uses), `accepted-log.ts` (the log on disk), `durable-state.ts` (other state
  * that must not be lost), `vigil.ts` (detects missing values and silent members), `configurations.ts` (the members),
@@ -17,8 +17,8 @@
  * - no member uses an instance further than `CHANGE_DISTANCE` after its last decided one (`configurations.ts`).
  *
  * Departures from the paper: skipped turns need no acknowledgement and no queue that a crash could lose, because a member that
- * misses some asks; heartbeats tell a returning member which of its turns are taken; acknowledgements go to all waiting members,
- * which saves them a round trip.
+ * misses some requests them; heartbeats tell a returning member which of its turns are taken; acknowledgements go to all waiting
+ * members, which saves them a round trip.
  */
 import { invariant } from '../../base/errors.js';
 import { encodeConfiguration, isConfigurationPayload } from '../configuration-codec.js';
@@ -60,19 +60,22 @@ import type {
 } from './types.js';
 import { Vigil } from './vigil.js';
 
-/** The decided index is written down after this number of instances: after a restart the later ones are asked for. */
+/** The decided index is persisted at this interval, in instances. After a restart, later instances are requested from other members. */
 const NOTED_INSTANCES = 256;
-/** Decided instances that are kept in memory: for the next note, and for instances decided while it is written. */
+/**
+ * The number of decided instances that are kept: those until the decided index is next persisted, and those decided during that
+ * write.
+ */
 const KEPT_INSTANCES = 2 * NOTED_INSTANCES;
 /** Id of the core's own reads; callers use other numbers. */
 const OWN_READ = -1;
-/** A tick that is late by less is normal. */
+/** A tick that is late by less than this does not count as a blocked event loop. */
 const LATENESS_MS = 40;
 /** Without a shared pace ticks come at least this often. */
 const LONGEST_TICK_MS = 125;
 export class MenciusCore implements LogCore, SharedLog {
   readonly shared = this;
-  /** Members take entries also while leadership passes on. */
+  /** Always 0, because members accept entries even during a leadership transfer. */
   readonly uncommittedBytes = 0;
   readonly #options: LogCoreOptions;
   readonly #outbox = new Outbox();
@@ -85,7 +88,7 @@ export class MenciusCore implements LogCore, SharedLog {
   readonly #memberChanges: MemberChanges;
   #instances: Instances;
   readonly #amnesia = new Amnesia();
-  /** Identifies the order of members: equal for members that count turns alike. */
+  /** Identifies the order of members. It is equal on members that assign turns in the same way. */
   #orderTag = 0;
   #nowMs: number;
   /** All instances up to here are decided. */
@@ -170,7 +173,7 @@ export class MenciusCore implements LogCore, SharedLog {
     });
   }
 
-  /** The log has changed the members again after `index`. */
+  /** Replays the membership changes that the log has after `index`. */
   #followChanges(index: number): void {
     for (const change of this.#changes)
       if (change > index) this.#configurations.decided(change, this.#log.payloadOf(change));
@@ -227,7 +230,7 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#settle();
   }
 
-  /** Can this member decide anything together with members of this order? */
+  /** Returns whether this member can decide anything together with members that have this order tag. */
   #countsAlike(order: number): boolean {
     return order === this.#orderTag && !this.#instances.promises.areUnknown;
   }
@@ -240,7 +243,8 @@ export class MenciusCore implements LogCore, SharedLog {
     if (this.#instances.promises.areUnknown && (order === this.#orderTag || order === SILENT))
       this.#recollect(from, extent);
     this.#presence.told(leader === '' ? undefined : leader, term);
-    // A non-voter gets no other messages, and would not learn of this otherwise.
+    // Reply to the leader, which would not otherwise learn a non-voter's progress, since non-voters send no heartbeats of their
+    // own.
     if (!this.isVoter && leads) this.#sendHeartbeat(from);
     if (!this.#countsAlike(order) || !this.isVoter) {
       if (this.#instances.order.size > 0 && this.#instances.doneOf(from) > this.#decided)
@@ -251,7 +255,7 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#turns.skipBefore(highest);
   }
 
-  /** Takes part again once the extent of the forgotten promises is known. */
+  /** Records another member's extent, and resumes participation once the forgotten promises can be bounded. */
   #recollect(from: NodeId, extent: Extent): void {
     const { order, promises } = this.#instances;
     this.#amnesia.heard(from, extent);
@@ -260,7 +264,7 @@ export class MenciusCore implements LogCore, SharedLog {
     if (forgotten === undefined) return;
     promises.bound(forgotten);
     this.#turns.usedAtMost(forgotten.through);
-    // Makes all members decide everything up to there.
+    // This makes all members decide every instance up to the bound.
     this.#instances.noteHighest(forgotten.through);
   }
 
@@ -279,7 +283,7 @@ export class MenciusCore implements LogCore, SharedLog {
     }
     const isAboutDecided = part.kind === 'ask' || part.kind === 'chosen';
     if (!isAboutDecided && !this.#countsAlike(order)) return;
-    // A sender so far ahead may count turns by another order, and will repeat its message.
+    // A sender this far ahead may assign turns by another order, and will repeat its message.
     if (part.kind !== 'ask' && part.turns.through > this.#decided + 2 * CHANGE_DISTANCE) return;
     this.#instances.step(from, part, this.#nowMs);
     if (part.kind !== 'chosen') return;
@@ -382,14 +386,14 @@ export class MenciusCore implements LogCore, SharedLog {
     if (count > 0 && sizeBytes + payload.length > this.#options.maxUncommittedBytes)
       return { accepted: false, reason: 'overloaded' };
     const index = this.#turns.use();
-    // There will be a turn in a moment.
+    // The rejection is temporary: a turn will be available in a moment.
     if (index === undefined) return { accepted: false, reason: 'not-leader' };
     this.#instances.start(index, payload, this.#nowMs);
     this.#settle();
     return { accepted: true, index, term: TERM };
   }
 
-  /** May this member propose now? */
+  /** Whether this member may propose now. */
   get accepts(): boolean {
     return (
       this.isVoter &&
@@ -411,11 +415,11 @@ export class MenciusCore implements LogCore, SharedLog {
     return boundary > 0 ? boundary : this.#decided + CHANGE_DISTANCE;
   }
 
-  /** Continues with newly decided values. */
+  /** Advances the decided index over newly decided instances, and acts on them. */
   #settle(): void {
     this.#turns.skipBefore(Math.max(this.#instances.max(), this.#configurations.boundary + 1));
     const { boundary } = this.#configurations;
-    // By then everything decided before is written.
+    // Once the boundary has been handed out for applying, everything decided before it is written.
     if (boundary > 0 && this.#log.handed >= boundary) this.#changeMembers(boundary);
     const limit = this.#configurations.boundary || Number.POSITIVE_INFINITY;
     const before = this.#decided;
@@ -426,7 +430,7 @@ export class MenciusCore implements LogCore, SharedLog {
         // Entries that are no longer in the log are reflected by a durable state.
         const keptFrom = this.#log.firstIndex - CHANGE_DISTANCE;
         this.#changes = [...this.#changes.filter((index) => index >= keptFrom), this.#decided];
-        // The entry is applied when the place of the change is durable.
+        // The entry is applied only once the index of the change is durable.
         this.#log.heldFrom = Math.min(this.#log.heldFrom, this.#decided);
         this.#configurationChanged = true;
         this.#isStateDirty = true;
@@ -442,7 +446,7 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#settle();
   }
 
-  /** Everything up to the boundary is decided, and the new members take their turns. */
+  /** Switches to the new members' order of turns, once everything up to the boundary is decided. */
   #changeMembers(boundary: number): void {
     this.#configurations.boundary = 0;
     this.#memberChanges.relieve(this.#instances.order.members, boundary);
@@ -458,7 +462,7 @@ export class MenciusCore implements LogCore, SharedLog {
 
   // Effects
 
-  /** The last index that is decided and in the log that was handed out. */
+  /** The last index that is both decided and handed out for writing. */
   get #committable(): number {
     return Math.min(this.#decided, this.#log.last);
   }
@@ -496,7 +500,7 @@ export class MenciusCore implements LogCore, SharedLog {
         toSelf,
         begunAtMs: this.#nowMs,
       });
-    // These messages need nothing new to be durable, but everything before.
+    // These messages need no new write, but must wait until all earlier writes are durable.
     else if (toSelf.length > 0 && !this.#log.leave(toSelf)) this.#stepOwn(toSelf);
     const committed = this.#log.takeCommitted(this.#decided);
     if (committed.length > 0) this.#instances.letGo(this.#log.handed);
@@ -633,13 +637,16 @@ export class MenciusCore implements LogCore, SharedLog {
   foundMembers(known: KnownMembers, from: NodeId, nowMs: number): void {
     this.#advanceTime(nowMs);
     this.#takePart(known, known.changeEndsAt);
-    // The others may wait for instances that this member does not know to be decided, and the member that has told it may have no
-    // turns any more.
+    // The others may be waiting for instances that this member does not know to be decided, and the member that reported the
+    // membership may no longer have turns.
     this.#instances.heardDone(from, known.index);
     this.#vigil.ask(from, this.#nowMs);
   }
 
-  /** The members are known now. This one may have been a voter before it lost its state: it keeps its promises and accepted values. */
+  /**
+   * Resumes participation now that the members are known. This member may have been a voter before it lost its state, so it keeps
+   * its promises and accepted values.
+   */
   #takePart(known: ConfigurationAt, boundary = 0): void {
     const { promises, order } = this.#instances;
     invariant(order.size === 0, 'members are reported to a member that knows its voters');
@@ -688,7 +695,7 @@ export class MenciusCore implements LogCore, SharedLog {
 
   planRestore(index: number): RestorePlan {
     if (index <= this.#applied) return 'ignore';
-    // Later entries were accepted, which is a promise.
+    // Later entries must be kept, because accepting them was a promise.
     return this.#log.last >= index ? 'keep-log' : 'reset-log';
   }
 
@@ -740,7 +747,7 @@ export class MenciusCore implements LogCore, SharedLog {
     const configuration = this.#configurations.at(this.#decided);
     const { voters, outgoing, learners } = configuration;
     const relieved = this.#memberChanges.relievedVoters;
-    // A snapshot would not include the place where the new members take over.
+    // Report no match indexes during a change, because a snapshot would not include the index at which the new members take over.
     const isChanging = outgoing.length + this.#configurations.at(this.#applied).outgoing.length > 0;
     const isKnown = this.#role !== 'leader' || this.#memberChanges.areKnown(this.#nowMs);
     const matchIndexes = new Map<NodeId, number>();

@@ -15,14 +15,14 @@ export const TERM = 1;
 
 export interface DurableState {
   readonly reserved: number;
-  /** All log entries after `wholeFrom` and up to `decided` are decided, and only doubtful entries are missing. */
+  /** All log entries after `wholeFrom` and up to `decided` are decided, and the only ones missing are marked as doubtful. */
   readonly wholeFrom: number;
   readonly decided: number;
-  /** Entries up to `decided` that change the members, as long as they matter. */
+  /** The indexes, up to `decided`, of the entries that change the members, for as long as they are needed. */
   readonly changes: readonly number[];
   readonly highestBallot: number;
   readonly promises: readonly PromisedTurns[];
-  /** Absent: no promise was ever lost, or the affected instances are decided. */
+  /** Absent if no promise was ever lost, or the affected instances are decided. */
   readonly forgotten?: Forgotten | undefined;
   /** The log may have doubtful entries up to here (`doubtful-entry.ts`). Default: 0. */
   readonly doubtfulThrough?: number | undefined;
@@ -96,8 +96,8 @@ export function decodeState({ votedFor }: HardState): DurableState {
 }
 
 /**
- * The state with which a damaged log continues after `appliedIndex`, given the last remaining state (`amnesia.ts`). Up to there
- * the log has doubtful entries in place of lost ones, and empty ones after it.
+ * Returns the state with which a damaged log continues after `appliedIndex`, given the last surviving state (`amnesia.ts`). Lost
+ * entries are replaced by doubtful ones up to that index, and by empty ones after it.
  */
 export function stateOfDamagedLog(left: HardState, appliedIndex: number): HardState {
   const { highestBallot, changes, wholeFrom } = decodeState(left);
@@ -113,8 +113,8 @@ export function stateOfDamagedLog(left: HardState, appliedIndex: number): HardSt
 }
 
 /**
- * `stateOfDamagedLog` for a member whose state has become older: the log does not continue from there. Decided values are asked
- * for, and promises up to where the log is whole were dropped.
+ * Like `stateOfDamagedLog`, for a member whose applied state has been rolled back to an index from which the log cannot continue.
+ * Decided values are requested from other members, and promises before the complete part of the log count as forgotten.
  */
 export function withFormerState(state: DurableState, appliedIndex: number): DurableState {
   const { wholeFrom, doubtfulThrough = 0, decided, changes, highestBallot, forgotten } = state;

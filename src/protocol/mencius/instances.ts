@@ -6,8 +6,8 @@
  * Invariants:
  * - a value that a majority has accepted in one ballot is decided, and never changes;
  * - for an unknown instance nothing was accepted, which counts less than accepting in the owner's ballot;
- * - a start ends: where no majority answers in the owner's ballot, the owner continues with later ones, in which it finds out the
- *   outcome of the instance;
+ * - every started instance ends: if no majority responds in the owner's ballot, the owner continues with later ones, in which it
+ *   finds out the outcome of the instance;
  * - a member drops instances that all members have finished, or, with an archive, the instances in it.
  */
 import { invariant } from '../../base/errors.js';
@@ -23,19 +23,19 @@ import {
   OWNERS_BALLOT,
 } from './types.js';
 
-/** When messages are sent. */
+/** The ways to send a message, which differ in when it leaves. */
 export interface Mail {
-  /** At once. */
+  /** Sends the message at once. */
   send(to: NodeId, message: InstanceMessage): void;
-  /** When all present changes are durable. */
+  /** Sends the message once all changes so far are durable. */
   sendAfterPersist(to: NodeId, message: InstanceMessage): void;
-  /** With the next message to this member, or later on its own. */
+  /** Piggybacks the message on the next one to this member, or sends it later on its own. */
   sendWithNext(to: NodeId, message: InstanceMessage): void;
 }
 
 /**
- * `gone`: dropped together with all earlier ones. `lost`: it was damaged, and later ones may be here. `unreadable`: it was
- * damaged, but it is certain that the owner's value was decided.
+ * `gone` means that the value was dropped together with all earlier ones. `lost` means that it was damaged, though later ones may
+ * be here. `unreadable` means that it was damaged, but the owner's value is known to have been decided.
  */
 export type ArchivedValue = Buffer | 'gone' | 'lost' | 'unreadable';
 
@@ -53,24 +53,24 @@ export interface InstancesOptions {
   readonly archive?: Archive;
   readonly promises?: Promises;
   readonly isPlainPaxos?: boolean;
-  /** Bytes of values in one answer; a larger value comes alone. */
+  /** The maximum bytes of values in one response. A larger value is sent alone. */
   readonly maxBytes?: number;
 }
 
 export type InstanceStatus =
-  /** Undefined: the owner's value, which can no longer be read here. */
+  /** An undefined `payload` means that the owner's value was decided, but can no longer be read here. */
   | { readonly kind: 'decided'; readonly payload: Buffer | undefined }
   | { readonly kind: 'pending' }
   | { readonly kind: 'forgotten' }
-  /** Only this one. */
+  /** Only this instance is missing; later ones may be here. */
   | { readonly kind: 'lost' };
 
 interface Instance {
-  /** The highest ballot in which this member has accepted; `NONE`: in none. */
+  /** The highest ballot in which this member has accepted, or `NONE`. */
   accepted: number;
   payload: Buffer;
   isDecided: boolean;
-  /** The members that have accepted in `votedBallot`, the highest known one: a bit for each. */
+  /** The highest ballot with known votes. `votes` has a bit for each member that accepted in it. */
   votedBallot: number;
   votes: number;
 }
@@ -78,10 +78,10 @@ interface Instance {
 /** A member asks for the outcome of an instance after this multiple of its owner's retry time. */
 const PATIENCE = 4;
 
-/** Multiple of the retry time during which others are asked for a lost instance, before the member gets the whole state instead. */
+/** For this multiple of the retry time, a member may request a lost instance from others. After that it gets a snapshot instead. */
 const PATIENCE_WITH_LOSS = 20;
 
-/** Number of proposals kept that came too early; others are repeated. */
+/** The maximum number of out-of-order proposals that are buffered. Further ones are dropped, and their senders repeat them. */
 const MAX_EARLY = 64;
 
 /** Local changes, in addition to messages. */
@@ -106,7 +106,7 @@ export class Instances {
   readonly #awaited = new Map<number, number>();
   /** Proposals that have overtaken their predecessor, by the predecessor's index. */
   readonly #early = new Map<number, { readonly from: NodeId; readonly message: InstanceMessage }>();
-  /** By member: it has finished all instances up to here. */
+  /** For each member, the index up to which it has finished all instances. */
   readonly #done = new Map<NodeId, number>();
   /** Instances up to here have been dropped. */
   #letGo = 0;
@@ -117,7 +117,7 @@ export class Instances {
   #changed = new Set<number>();
   #displaced: number[] = [];
   #latecomers: NodeId[] = [];
-  /** By member: the first lost instance that it asks for, and since when. */
+  /** For each member, the first lost instance that it is requesting, and since when. */
   readonly #askedForLost = new Map<NodeId, { readonly index: number; readonly sinceMs: number }>();
 
   constructor(options: InstancesOptions) {
@@ -176,7 +176,7 @@ export class Instances {
     return this.#highest;
   }
 
-  /** All members have finished the instances below. */
+  /** Returns the lowest instance that some member has not finished. */
   min(): number {
     return 1 + Math.min(...this.order.members.map((member) => this.doneOf(member)));
   }
@@ -191,13 +191,13 @@ export class Instances {
     this.#answerSelf(nowMs);
   }
 
-  /** The owner of these turns, this member, will not use them. */
+  /** Skips turns of this member that it will not use. */
   skip(turns: Turns): void {
     for (const index of indexesOf(turns)) this.#decide(index, NO_OP);
     this.#toOthers((to) => this.#options.mail.sendWithNext(to, { kind: 'skipped', turns }));
   }
 
-  /** The instance was in the log when this member started. `isCertain`: false when it must be written again. */
+  /** Restores an instance that was in the log when this member started. If `isCertain` is false, it must be written again. */
   recover(index: number, payload: Buffer, isCertain: boolean): void {
     if (!isCertain) this.#changed.add(index);
     const ballot = this.promises.acceptedAt(index);
@@ -244,7 +244,7 @@ export class Instances {
     return this.#proposer.isRevoking(turns);
   }
 
-  /** Number and size of starts without a known outcome. */
+  /** The number and size of the instances started here whose outcome is not known yet. */
   get pending(): { readonly count: number; readonly sizeBytes: number } {
     return this.#proposer.pending;
   }
@@ -401,7 +401,7 @@ export class Instances {
   #promise(from: NodeId, ballot: number, asked: Turns, held: readonly number[]): void {
     const turns = this.#openPartOf(from, asked);
     if (turns === undefined || this.#isRefused(from, ballot, turns)) return;
-    // The asker has been told of the settled turns, and asks again for the rest.
+    // The proposer has been sent the outcome of the dropped turns, and will prepare the rest again.
     if (turns.from !== asked.from) return;
     this.promises.promise(turns, ballot);
     const known = new Set(this.#options.isPlainPaxos === true ? [] : held);
@@ -420,7 +420,7 @@ export class Instances {
     this.#sendAfterPersist(from, { kind: 'promise', ballot, turns, accepted, isPartial });
   }
 
-  /** The turns that this member has not dropped; the asker is told the outcome of the others. */
+  /** Returns the turns that this member has not dropped, and sends the outcome of the others to the requester. */
   #openPartOf(from: NodeId, turns: Turns): Turns | undefined {
     const settled = upTo(turns, this.#letGo);
     if (settled !== undefined) this.#tell(from, settled, []);
@@ -457,7 +457,7 @@ export class Instances {
       this.#toOthers((to) => this.#options.mail.send(to, { kind: 'decided', ballot, turns }));
   }
 
-  /** A member that has proposed a value after them waits for this. */
+  /** Announces a decision: at once to members that have proposed a value and may be waiting for it, piggybacked to the others. */
   #announce(ballot: number, turns: Turns): void {
     const waiting = this.#waitingOwners();
     const message: InstanceMessage = { kind: 'decided', ballot, turns };
@@ -468,8 +468,8 @@ export class Instances {
   }
 
   /**
-   * A majority has accepted in this ballot: a member that accepted in it, or in a later one, has the decided value. False: this
-   * member did not.
+   * Handles the news that a majority has accepted in this ballot. A member that accepted in it, or in a later one, has the
+   * decided value. Returns false if this member did not.
    */
   #learn(index: number, ballot: number): boolean {
     if (this.isDecided(index)) return true;
@@ -534,7 +534,7 @@ export class Instances {
     send();
   }
 
-  /** Has no other member told this one of the lost instance in time? */
+  /** Returns whether `member` has been requesting this lost instance for too long, which means that no other member has supplied it. */
   #isAskedForTooLong(member: NodeId, index: number): boolean {
     const asked = this.#askedForLost.get(member);
     if (asked?.index === index)
@@ -549,7 +549,7 @@ export class Instances {
     );
     for (const index of indexesOf(turns)) {
       const payload = payloads.get(index);
-      // A value that was held when the question was sent may have been dropped: then it is asked for again.
+      // A value that was held when the request was sent may have been dropped since. It is then requested again.
       if (payload === undefined) this.#decide(index, NO_OP);
       else if (payload.length > 0) this.#decide(index, payload);
     }
@@ -564,7 +564,7 @@ export class Instances {
     return instance;
   }
 
-  /** A member may have proposed a value there. */
+  /** Records that a member may have proposed a value at this index. */
   noteHighest(index: number): void {
     if (index > this.#highest) this.#highest = index;
   }

@@ -1,8 +1,9 @@
 /**
- * Changes the members of the group: the member with the duty makes changes one after the other, and first learns what it must
- * know. Since every member can propose, others may have changed the members, so it asks a majority regularly (`confirm`).
+ * Changes the members of the group. The leader makes one change at a time, and must first know the current membership. Since
+ * every member can propose, others may have changed it, so the leader checks with a majority regularly (`confirm`).
  *
- * Invariant: the previous members count as members until a majority of the new ones has everything up to the place of the change.
+ * Invariant: the previous members count as members until a majority of the new ones has everything up to the boundary of the
+ * change.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { ChangeRefusal, GroupMembers, NodeId } from '../log-core.js';
@@ -18,13 +19,13 @@ export interface MemberChangesHost {
   /** The last instance up to which the member has finished everything, durably. */
   readonly doneOf: (member: NodeId) => number;
   readonly accepts: () => boolean;
-  /** Reads the log: then this member knows of all changes, and calls `confirmed`. */
+  /** Starts a linearizable read of the log. When it completes, this member knows of all changes and calls `confirmed`. */
   readonly ask: () => void;
 }
 
 export class MemberChanges {
   readonly #host: MemberChangesHost;
-  /** An entry of this member that changes the members, until it is decided; 0: none. */
+  /** The index of this member's undecided entry that changes the members, or 0 if there is none. */
   changing = 0;
   #relieved: { readonly boundary: number; readonly voters: readonly NodeId[] } | undefined;
   #knownSinceMs = Number.NEGATIVE_INFINITY;
@@ -46,7 +47,7 @@ export class MemberChanges {
     return present.length * 2 > voters.length ? undefined : 'voters-behind';
   }
 
-  /** New members have replaced these from `boundary` on. */
+  /** Records that new members have replaced these voters from `boundary` on. */
   relieve(voters: readonly NodeId[], boundary: number): void {
     this.#relieved = { boundary, voters };
   }

@@ -1,11 +1,15 @@
 /**
- * Gathers everything for each member between two `take`s into one message. Skipped turns and decided values are added to
- * proposals and acknowledgements, and dropped once they are sent. A member that has missed some asks (`core.ts`).
+ * Batches everything for each member between two calls of `take` into one message. Skipped turns and decided values are
+ * piggybacked on proposals and acknowledgements, and dropped once they are sent. A member that has missed some requests them
+ * (`core.ts`).
  */
 import type { NodeId } from '../log-core.js';
 import type { MenciusMessage, MenciusPart, OutgoingMenciusMessage } from './types.js';
 
-/** Number of waiting parts for one member; later ones are dropped, since the member will ask. */
+/**
+ * The maximum number of parts waiting to be piggybacked to one member. Beyond it the oldest is dropped, since the member will
+ * request it.
+ */
 const MAX_WAITING_PARTS = 1024;
 
 function add(to: NodeId, part: MenciusPart, box: Map<NodeId, MenciusPart[]>): void {
@@ -42,7 +46,7 @@ export class Outbox {
     this.#heartbeats.push({ to, message });
   }
 
-  /** Sends parts that have waited for another message on their own. */
+  /** Sends the parts that were waiting to be piggybacked, without waiting any longer. */
   sendWaiting(): void {
     for (const [to, parts] of this.#withNext) {
       const now = this.#now.get(to);
@@ -64,7 +68,7 @@ export class Outbox {
     };
     const heartbeats = this.#heartbeats;
     this.#heartbeats = [];
-    // Messages that answer the questions raised by heartbeats are sent first.
+    // Heartbeats go last, so that the receiver does not request what the other messages already tell it.
     const messages = [...pack(this.#now), ...heartbeats];
     return { messages, messagesAfterPersist: pack(this.#afterPersist) };
   }

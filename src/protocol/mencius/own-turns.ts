@@ -7,7 +7,7 @@
 import type { NodeId } from '../log-core.js';
 import type { Instances } from './instances.js';
 
-/** Number of instances for which turns are reserved at a time: as many may have to be decided in another way after a restart. */
+/** The number of instances for which turns are reserved at a time. After a restart, that many may have to be decided by full Paxos. */
 const RESERVED_INSTANCES = 256;
 
 export interface OwnTurnsHost {
@@ -23,7 +23,7 @@ export class OwnTurns {
   /** Turns up to here may have been used before this member started. */
   formerThrough: number;
   readonly #host: OwnTurnsHost;
-  /** False: it is unknown which turns were used. */
+  /** Whether this member knows which turns it has used. */
   #areKnown: boolean;
   #reserved: number;
   #wanted: number;
@@ -32,7 +32,7 @@ export class OwnTurns {
   /** Turns up to here will be skipped as soon as they are reserved. */
   #skipThrough = 0;
 
-  /** `reserved`: undefined when it was lost. */
+  /** `reserved` is undefined if the reservation was lost. */
   constructor(host: OwnTurnsHost, reserved: number | undefined, usedThrough: number) {
     this.#host = host;
     this.#areKnown = reserved !== undefined;
@@ -50,7 +50,7 @@ export class OwnTurns {
     this.#usedThrough = Math.max(this.#usedThrough, through);
   }
 
-  /** Is there a turn that this member may use? */
+  /** Whether there is a turn that this member may use. */
   get isReady(): boolean {
     const isReserved = this.#areKnown && this.#reserved > this.formerThrough;
     return isReserved && this.formerThrough < this.#host.horizon();
@@ -66,7 +66,7 @@ export class OwnTurns {
     return next;
   }
 
-  /** Uses the next turn; undefined: the caller must wait a moment. */
+  /** Uses the next turn and returns its index, or undefined if the caller must wait a moment. */
   use(): number | undefined {
     const { next } = this;
     if (next > this.#reserved || next > this.#host.horizon()) return undefined;
@@ -79,7 +79,7 @@ export class OwnTurns {
     this.#usedThrough = Math.max(this.#usedThrough, through);
   }
 
-  /** Another member uses this instance: earlier open turns are skipped. */
+  /** Skips this member's open turns before an instance that another member uses. */
   skipBefore(index: number): void {
     const { id, instances, horizon } = this.#host;
     this.#skipThrough = Math.max(this.#skipThrough, index - 1);

@@ -1,9 +1,9 @@
 /**
- * Tracks which members are heard, and which one has the duty: the tasks that one member should do for all, such as expiring keys,
- * moving slots, changing members and revoking the turns of silent ones. There is no vote on this: two members may briefly both
- * have the duty, which is harmless, because all these tasks go through instances and are safe to repeat.
+ * Tracks which members are heard from, and which one is the leader. The leader does the tasks that one member should do for all,
+ * such as expiring keys, migrating slots, changing members and revoking the turns of silent ones. It is not elected: two members
+ * may briefly both lead, which is harmless, because all these tasks go through instances and are safe to repeat.
  *
- * Members take over the duty in the order of turns; the new one uses a higher term than any known.
+ * Members take over leadership in the order of turns. The new leader uses a higher term than any known.
  */
 import type { NodeId } from '../log-core.js';
 import { Patience } from '../raft/patience.js';
@@ -13,7 +13,7 @@ export interface PresenceOptions {
   readonly electionTimeoutMs: number;
   readonly leaderSilenceMs: number;
   readonly heartbeatIntervalMs: number;
-  /** Does the member lead only when no other member can? */
+  /** Returns whether the member leads only when no other member can. */
   readonly isReserve: (member: NodeId) => boolean;
 }
 
@@ -21,13 +21,13 @@ export class Presence {
   readonly #options: PresenceOptions;
   readonly #patience: Patience;
   readonly #heardMs = new Map<NodeId, number>();
-  /** When members with the same order of turns were last heard: nothing can be decided with the others. */
+  /** When each member with the same order of turns was last heard from. Nothing can be decided with the other members. */
   readonly #peersMs = new Map<NodeId, number>();
   /** Members that have reported that they have no state. */
   readonly #unable = new Set<NodeId>();
   #members: readonly NodeId[] = [];
   #nowMs: number;
-  /** Since when the members with turns are known. */
+  /** When the current order of members was set. */
   #followedMs: number;
   term = 0;
   #leader: NodeId | undefined;
@@ -59,18 +59,21 @@ export class Presence {
     this.#heardMs.set(member, nowMs);
   }
 
-  /** Notes whether a member could perform the duty. */
+  /** Records whether a member is able to lead. */
   noteAbility(member: NodeId, isAble: boolean): void {
     if (isAble) this.#unable.delete(member);
     else this.#unable.add(member);
   }
 
-  /** May the member get the duty? */
+  /** Returns whether the member may become the leader. */
   mayLead(member: NodeId): boolean {
     return this.isPresent(member) && !this.#unable.has(member);
   }
 
-  /** The connection closed, as when a process dies. A member that is alive will soon be heard again. */
+  /**
+   * Shortens the timeout for a member whose connection has closed, as happens when a process dies. If it is alive, it will soon
+   * be heard from again.
+   */
   connectionLost(member: NodeId): void {
     const latestMs = this.#nowMs - this.#patience.limitMs + this.#options.heartbeatIntervalMs;
     for (const heard of [this.#heardMs, this.#peersMs]) {
@@ -79,7 +82,7 @@ export class Presence {
     }
   }
 
-  /** The event loop was blocked for this time: messages from others are still unread. */
+  /** Discounts the time for which the event loop was blocked, since messages from others are still unread. */
   stoodStill(durationMs: number): void {
     for (const heard of [this.#heardMs, this.#peersMs])
       for (const [member, heardMs] of heard) heard.set(member, heardMs + durationMs);
@@ -101,23 +104,26 @@ export class Presence {
     return heardMs !== undefined && this.#nowMs - heardMs < this.#patience.limitMs;
   }
 
-  /** Has the member been silent for too long? One that was never heard may have just started, like this one. */
+  /**
+   * Returns whether the member has been silent for too long. One that was never heard from gets a full timeout, since it may have
+   * just started.
+   */
   isMissed(member: NodeId): boolean {
     const sinceMs = this.#peersMs.get(member) ?? this.#followedMs;
     return !this.#isHeard(member, this.#peersMs) && this.#nowMs - sinceMs >= this.#patience.limitMs;
   }
 
-  /** Can anything be decided with the members that are heard? */
+  /** Whether enough members are heard from to decide anything. */
   get hearsMajority(): boolean {
     const peers = this.#members.filter((member) => this.#isHeard(member, this.#peersMs));
     return peers.length * 2 > this.#members.length;
   }
 
-  /** Undefined: no member has the duty, as far as is known here. */
+  /** The leader, or undefined if none is known. */
   get leader(): NodeId | undefined {
     const leader = this.#leader;
     if (leader === undefined || !this.isPresent(leader)) return undefined;
-    // A member without turns hears only from the one with the duty.
+    // A member without turns hears only from the leader.
     if (!this.#members.includes(this.#options.id)) return leader;
     return this.hearsMajority && this.#members.includes(leader) ? leader : undefined;
   }
@@ -126,7 +132,7 @@ export class Presence {
     return this.leader === this.#options.id;
   }
 
-  /** Another member reports which one has the duty. */
+  /** Handles another member's report of who the leader is. */
   told(leader: NodeId | undefined, term: number): void {
     if (leader === undefined) return;
     const present = this.leader;
@@ -142,13 +148,13 @@ export class Presence {
     return rank < 0 ? Number.POSITIVE_INFINITY : rank;
   }
 
-  /** Gives the duty to another member, or takes it. */
+  /** Makes a member, possibly this one, the leader in a new term. */
   appoint(leader: NodeId): void {
     this.term++;
     this.#leader = leader;
   }
 
-  /** Makes sure that a member has the duty: true when this one has taken it. */
+  /** Makes sure that there is a leader. Returns whether this member has just taken over. */
   tick(nowMs: number, isAble: boolean): boolean {
     this.#nowMs = Math.max(this.#nowMs, nowMs);
     const { id, isReserve } = this.#options;
@@ -160,7 +166,7 @@ export class Presence {
     return true;
   }
 
-  /** When the next silence becomes too long. */
+  /** When the next member will time out, unless it is heard from. */
   get nextSilenceMs(): number {
     let nextMs = Number.POSITIVE_INFINITY;
     for (const member of this.#members) {

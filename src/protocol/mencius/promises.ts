@@ -15,7 +15,7 @@ export const NONE = -1;
 export interface PromisedTurns {
   readonly turns: Turns;
   readonly promised: number;
-  /** `NONE`: in no ballot except perhaps the owner's. */
+  /** The ballot in which these turns were accepted, or `NONE` if in none except perhaps the owner's. */
   readonly accepted: number;
 }
 
@@ -25,7 +25,7 @@ export interface Forgotten {
   readonly ballot: number;
 }
 
-/** The extent is not known yet. */
+/** Stands for forgotten promises whose extent is not known yet. */
 export const ALL_FORGOTTEN: Forgotten = { through: Number.MAX_SAFE_INTEGER, ballot: 0 };
 
 function covers(outer: Turns, inner: Turns): boolean {
@@ -36,7 +36,7 @@ export class Promises {
   #ranges: readonly PromisedTurns[];
   /** The highest known ballot. */
   #highestBallot: number;
-  /** Is there a change that must become durable? */
+  /** Whether there is a change that must become durable. */
   #isChanged = false;
   #forgotten: Forgotten | undefined;
 
@@ -46,7 +46,7 @@ export class Promises {
     this.#forgotten = forgotten;
   }
 
-  /** Undefined: the acceptor knows all its promises. */
+  /** The range of lost promises, or undefined if the acceptor knows all its promises. */
   get forgotten(): Forgotten | undefined {
     return this.#forgotten;
   }
@@ -56,14 +56,14 @@ export class Promises {
     return this.#forgotten?.through === ALL_FORGOTTEN.through;
   }
 
-  /** The extent of the forgotten promises is known now. */
+  /** Sets the extent of the forgotten promises, once it is known. */
   bound(forgotten: Forgotten): void {
     this.#forgotten = forgotten;
     this.noteBallot(forgotten.ballot);
     this.#isChanged = true;
   }
 
-  /** May the acceptor have accepted one of these turns without knowing it? */
+  /** Returns whether the acceptor may have accepted one of these turns and forgotten it. */
   arePartial(turns: Turns): boolean {
     const forgotten = this.#forgotten;
     if (forgotten === undefined || turns.from > forgotten.through) return false;
@@ -142,7 +142,7 @@ export class Promises {
     this.#isChanged = true;
   }
 
-  /** Instances up to `index` are decided, and known here. */
+  /** Drops the promises for instances up to `index`, which are known here to be decided. */
   forget(index: number): void {
     if (this.#forgotten !== undefined && this.#forgotten.through <= index) {
       this.#forgotten = undefined;

@@ -1,6 +1,6 @@
 /**
- * The proposer of Paxos for some instances: starts in the owner's ballot, which need no prepare phase, and rounds in later
- * ballots.
+ * The Paxos proposer. It runs *starts*, which are proposals in the owner's ballot and need no prepare phase, and *rounds* in
+ * later ballots.
  *
  * Invariants:
  * - a ballot is used once, by one member, whatever happens to it: its use is durable before others hear of it;
@@ -18,21 +18,21 @@ export interface ProposerHost {
   readonly id: NodeId;
   readonly order: Order;
   readonly promises: Promises;
-  /** Time without answers before a message is repeated. */
+  /** The time without a response after which a message is repeated. */
   readonly retryMs: number;
   readonly random: () => number;
-  /** For comparison: instances have no owner, and each start begins with a prepare phase. */
+  /** Runs plain Paxos, for comparison: instances have no owner, and each start begins with a prepare phase. */
   readonly isPlainPaxos: boolean;
   readonly isDecided: (index: number) => boolean;
   /** The value held here, whether it is decided or not. */
   readonly contentOf: (index: number) => Buffer;
-  /** Has the member accepted the instance in the owner's ballot, as far as is known? */
+  /** Returns whether the member is known to have accepted the instance in the owner's ballot. */
   readonly hasVoted: (index: number, rank: number) => boolean;
   readonly send: (to: NodeId, message: InstanceMessage) => void;
   readonly sendAfterPersist: (to: NodeId, message: InstanceMessage) => void;
 }
 
-/** A start without a known outcome. */
+/** An instance started by this member whose outcome is not known yet. */
 interface Start {
   readonly payload: Buffer;
   retryAtMs: number;
@@ -55,7 +55,10 @@ interface Round {
 const OWNERS_TRIES = 2;
 /** Each try waits twice as long as the previous one, up to this number of doublings. */
 const MAX_DOUBLINGS = 5;
-/** A large value takes time to arrive; sending it twice would take twice the room. */
+/**
+ * The assumed transfer rate, by which the retry of a large value is delayed. It takes time to arrive, and a resend would double
+ * the load.
+ */
 const RETRY_BYTES_PER_MS = 32 * 1024;
 
 export class Proposer {
@@ -92,14 +95,14 @@ export class Proposer {
     if (!this.isRevoking(turns)) this.#begin(turns);
   }
 
-  /** Does a round work on the first of these turns? */
+  /** Returns whether a round is in progress for the first of these turns. */
   isRevoking({ from }: Turns): boolean {
     for (const { turns } of this.#rounds)
       if (turns.from <= from && turns.through >= from && this.#isOfSameOwner(turns.from, from)) return true;
     return false;
   }
 
-  /** The instance is decided: does the value differ from the one with which it was started? */
+  /** Ends the start of a decided instance. Returns whether the decided value differs from the one that this member proposed. */
   settled(index: number, payload: Buffer): boolean {
     const start = this.#starts.get(index);
     this.#starts.delete(index);
@@ -231,7 +234,10 @@ export class Proposer {
     return undefined;
   }
 
-  /** The values that the round must propose, without no-ops. Undefined: a value is no longer here, and the round must be repeated. */
+  /**
+   * Returns the values that the round must propose, without no-ops. Returns undefined if a value is no longer here, so that the
+   * round must be repeated.
+   */
   #valuesFor({ turns, promises }: Round): readonly InstanceValue[] | undefined {
     const highest = new Map<number, AcceptedValue>();
     for (const accepted of promises.values())
@@ -265,7 +271,7 @@ export class Proposer {
     start.retryAtMs = this.#retryAt(0, 0);
   }
 
-  /** Members have accepted in this ballot: does this end a round of this member? */
+  /** Called when members have accepted in this ballot. Returns whether that ends one of this member's rounds. */
   hasEnded(ballot: number, turns: Turns): boolean {
     const round = this.#roundOf(ballot, turns);
     if (round === undefined || this.#undecided(turns) !== undefined) return false;

@@ -6,14 +6,14 @@
  *    knows is not lower;
  * 2. comes before the next turn of the reader: this turn is still open, unless others have revoked it.
  * Both give a point up to which the reader must have applied the log; the lower one is sufficient. The second also keeps the
- * reader's later proposals out of the read. Each answer says whether the reader's next turn has been promised to others: if one
+ * reader's later proposals out of the read. Each response says whether the reader's next turn has been promised to others: if one
  * of the majority has done that, the second point does not count.
  *
  * Accepted instances that are never decided can delay a read, but not for long: they are revoked.
  *
- * The majority that answers consists of members that the reader knows. Others may have replaced them. Then the change was
- * accepted by a majority of the old ones, too, and the reader finds it on the way to the point that it was given: it asks again,
- * among the new members.
+ * The majority that responds consists of members that the reader knows. Others may have replaced them. Then the change was
+ * accepted by a majority of the old ones, too, and the reader finds it while applying the log up to that point. It then repeats
+ * the round with the new members.
  */
 import type { NodeId, ReadReady } from '../log-core.js';
 import type { ReadMessage } from './types.js';
@@ -29,7 +29,10 @@ export interface ReadsHost {
     reader: NodeId,
     nextTurn: number,
   ) => { readonly index: number; readonly isRevoked: boolean };
-  /** The latest decided change of members, as far as this member knows; undefined: the new ones are about to take over. */
+  /**
+   * Returns the index of the latest decided membership change known here, or undefined while the new members are about to take
+   * over.
+   */
   readonly latestChange: () => number | undefined;
   readonly random: () => number;
   readonly retryMs: number;
@@ -142,7 +145,7 @@ export class Reads {
     this.#begin(nowMs);
   }
 
-  /** Everything up to `decided` is decided, and known here. */
+  /** Completes the reads that wait for an index up to `decided`, or repeats them if the members have changed meanwhile. */
   proceed(decided: number, nowMs: number): void {
     if (this.#informed.length === 0) return;
     const latestChange = this.#host.latestChange();

@@ -1,8 +1,8 @@
-/** Which member owns an instance: they take turns, one instance after the other, round after round. */
+/** Assigns instances to members, which take turns in round-robin order. */
 import { invariant } from '../../base/errors.js';
 import type { NodeId } from '../log-core.js';
 
-/** The instances `from`, `from + step`, ... `through`. With as many steps as members they are turns of one member. */
+/** The instances `from`, `from + step`, ... `through`. If `step` is the number of members, they are all turns of one member. */
 export interface Turns {
   readonly from: number;
   readonly through: number;

@@ -20,15 +20,15 @@ import type { LogEffects, NodeId, OutgoingMessage } from '../log-core.js';
 import type { Extent } from './amnesia.js';
 import type { Turns } from './turns.js';
 
-/** The ballot of an instance's owner. A later ballot belongs to the member whose rank is its remainder. */
+/** The ballot of an instance's owner. A later ballot belongs to the member whose rank is the ballot modulo the number of members. */
 export const OWNERS_BALLOT = 0;
-/** In a promise: the value is known to be decided. */
+/** The ballot with which a promise reports a value that is known to be decided. */
 export const DECIDED = Number.MAX_SAFE_INTEGER;
 
 /** The value of an instance. Instances in between have no-ops. */
 export interface InstanceValue {
   readonly index: number;
-  /** Empty: a no-op. Undefined: the value that the receiver has reported to hold. */
+  /** An empty payload is a no-op. Undefined stands for the value that the receiver has reported that it holds. */
   readonly payload: Buffer | undefined;
 }
 
@@ -39,8 +39,8 @@ export interface AcceptedValue extends InstanceValue {
 /** Messages about instances. */
 export type InstanceMessage =
   /**
-   * Turns without a value get a no-op. `after`: valid only with the owner's value in that instance, so that no later proposal
-   * outlives an earlier one; 0: valid in any case.
+   * Turns without a value get a no-op. Unless `after` is 0, the proposal is valid only if instance `after` has the owner's value,
+   * so that no later proposal outlives an earlier one.
    */
   | {
       readonly kind: 'accept';
@@ -103,18 +103,18 @@ export interface MenciusParts extends Head {
 
 export interface MenciusHeartbeat extends Head {
   readonly kind: 'heartbeat';
-  /** The member with the duties of a leader, as far as the sender knows, and its term. '': none. */
+  /** The leader as far as the sender knows ('' if none), and its term. */
   readonly term: number;
   readonly leader: NodeId;
-  /** Does the sender have these duties? */
+  /** Whether the sender is the leader. */
   readonly leads: boolean;
-  /** The sender waits for the group's state, and could not perform the duties of a leader. */
+  /** Whether the sender is waiting for the group's state, and so cannot lead. */
   readonly lacksState: boolean;
   /** The highest instance with a value that the sender knows. */
   readonly highest: number;
   /** Turns of the receiver up to here are taken: others have decided them, or will. */
   readonly takenThrough: number;
-  /** For members that have forgotten their promises (`amnesia.ts`). */
+  /** How far the sender's instances and ballots reach, for members that have forgotten their promises (`amnesia.ts`). */
   readonly extent: Extent;
 }
 

@@ -1,9 +1,9 @@
 /**
  * Keeps the log moving: asks for missing values, and revokes the turns of members that are silent or hold up the others.
  *
- * The member with the duty revokes a range of turns at a time, including some in advance, so that a lost member delays the log
+ * The leader revokes a range of turns at a time, including some in advance, so that a lost member delays the log
  * only once. Other members do it when that takes too long. Revoking a member that is alive is safe: its proposals keep their
- * place, or are proposed again.
+ * instances, or are proposed again.
  */
 import type { NodeId } from '../log-core.js';
 import type { Instances } from './instances.js';
@@ -12,7 +12,7 @@ import type { Turns } from './turns.js';
 
 /** Number of rounds for which turns of a silent member are revoked in advance. */
 const ROUNDS_AHEAD = 32;
-/** Instances asked for at a time. */
+/** The maximum number of instances requested at a time. */
 const ASKED_INSTANCES = 512;
 
 export interface VigilHost {
@@ -31,7 +31,7 @@ export interface VigilHost {
 
 export class Vigil {
   readonly #host: VigilHost;
-  /** Since when the first undecided instance is the same. */
+  /** The time since which the first undecided instance has not changed. */
   #stuckSinceMs: number;
   #askAtMs = 0;
 
@@ -44,7 +44,7 @@ export class Vigil {
     this.#stuckSinceMs = nowMs;
   }
 
-  /** `awaited`: the last index that a caller waits for. */
+  /** `awaited` is the last index that a caller waits for. */
   tick(awaited: number, nowMs: number): void {
     const { instances, decided, heartbeatIntervalMs } = this.#host;
     const { order } = instances();
@@ -56,7 +56,7 @@ export class Vigil {
     this.#revokeMissed(target, nowMs);
   }
 
-  /** Some of them are this member's own: no other member knows that it has forgotten them. */
+  /** Revokes the turns that this member reserved before it restarted. No other member knows that it has forgotten them. */
   #revokeFormerTurns(nowMs: number): void {
     const { id, instances, presence, decided, horizon, formerThrough } = this.#host;
     const isVoter = instances().order.members.includes(id);
@@ -126,7 +126,7 @@ export class Vigil {
     instances().ask(member, { from, through: Math.max(from, known), step: 1 });
   }
 
-  /** The member has answered: there may be more to ask for. */
+  /** Requests further instances from a member that has just responded, if it has more. */
   askOn(member: NodeId, nowMs: number): void {
     const { instances, decided } = this.#host;
     if (instances().doneOf(member) <= decided()) return;

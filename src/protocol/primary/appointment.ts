@@ -7,9 +7,9 @@
  *   member, and a primary that starts again takes the next one of its range;
  * - a primary that was replaced while it was away learns so from its successor, whose epochs are greater. It waits a moment for
  *   that before it continues;
- * - before a primary hands over it notes, durably, that it is no longer the primary.
+ * - before a primary hands over it durably records that it is no longer the primary.
  *
- * A member whose note of its epoch was damaged knows the newest remaining epoch in its log, and from its range the primary at
+ * A member whose stored epoch was damaged takes the newest epoch that remains in its log, whose range identifies the primary at
  * that time.
  */
 import type { HardState, NodeId } from '../log-core.js';
@@ -18,12 +18,12 @@ import type { PrimaryState } from './state.js';
 
 const EPOCHS_OF_GENERATION = 2 ** 24;
 const EPOCHS_OF_MEMBER = 2 ** 20;
-/** Greatest number of epochs that a primary can have begun without a remaining trace. */
+/** The maximum number of epochs that a primary can have begun without leaving a trace. */
 const EPOCHS_SKIPPED = 2 ** 10;
-/** Replaces the name of the followed member in its note; no member has this name. */
+/** Stored in `votedFor` when the name of the primary was lost. No member has this name. */
 const FORGOTTEN = '?';
 
-/** The state with which a member continues after losing its note. `newest`: the newest known epoch. */
+/** Returns the hard state with which a member continues after losing the stored one. `newest` is the newest known epoch. */
 export function stateOfLostNote(newest: number): HardState {
   const end = (rangeOf(newest) + 1) * EPOCHS_OF_MEMBER;
   return {
@@ -32,7 +32,7 @@ export function stateOfLostNote(newest: number): HardState {
   };
 }
 
-/** Equal for all epochs that a member gets by one appointment. */
+/** Returns the number of an epoch's range, which is the same for all epochs that a member gets by one appointment. */
 function rangeOf(epoch: number): number {
   return Math.floor(epoch / EPOCHS_OF_MEMBER);
 }
@@ -45,7 +45,7 @@ function ownerOf(epoch: number, voters: readonly NodeId[]): NodeId | undefined {
 export class Appointment {
   readonly #state: PrimaryState;
   readonly #roles: Roles;
-  /** When this member continues as the primary that it was before it stopped. */
+  /** When this member resumes leading, if it was the primary before it stopped. */
   #resumesAtMs = Number.POSITIVE_INFINITY;
   #range: number;
 
@@ -73,7 +73,7 @@ export class Appointment {
     state.appoint(state.id);
   }
 
-  /** An operator names this member as the primary from now on. False: not possible. */
+  /** Makes this member the primary at an operator's request. Returns false if that is not possible. */
   begin(): boolean {
     const state = this.#state;
     if (state.role === 'leader') return true;
@@ -88,7 +88,7 @@ export class Appointment {
     return true;
   }
 
-  /** Hands over to a member that has the whole log; false: it does not have it yet. */
+  /** Hands over to a member that has the whole log. Returns false if it does not have it yet. */
   resignTo(successor: NodeId): boolean {
     const state = this.#state;
     if (state.role !== 'leader' || state.progress.get(successor)?.matchIndex !== state.log.lastIndex)

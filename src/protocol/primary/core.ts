@@ -2,9 +2,9 @@
  * The core of a log that one primary keeps and followers pull.
  *
  * An entry is committed when the primary has it on disk. So the group serves at the speed of one disk, and the bucket decides how
- * many replicas must have a write before its client gets the answer (`storedIndex`).
+ * many replicas must have a write before its client gets the response (`storedIndex`).
  *
- * A primary holds its place for an epoch (the term), and gets it like a Raft leader: members promise to follow no primary of an
+ * A primary leads for one epoch (the term), and is elected like a Raft leader: members promise to follow no primary of an
  * older epoch, and only one whose log is as long as theirs. A client that waits for replicas waits for enough that each majority
  * has one of them (`witnessesOf`): so the next primary has every write that was acknowledged.
  *
@@ -63,8 +63,9 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
   }
 
   /**
-   * The greatest index that this many voters have on disk in addition to this one, and enough for the next primary to have it;
-   * all others, where there are fewer. A follower knows only about its primary and about the settled index.
+   * Returns the highest index that `replicas` other voters have on disk. A positive number is raised to what guarantees that the
+   * next primary has the entry, and capped at the number of other voters. A follower knows only about its primary and the settled
+   * index.
    */
   storedIndex(replicas: number): number {
     const { role, isVoter, verifiedIndex, persistedIndex, settledIndex, configurations } = this.state;

@@ -1,7 +1,7 @@
 /**
  * The follower's side: it asks its primary for the entries after its log.
  *
- * Invariant: entries that agree with the present primary's log are committed, because the primary only sends entries that it has
+ * Invariant: entries that agree with the current primary's log are committed, because the primary only sends entries that it has
  * on disk.
  */
 import type { NodeId } from '../log-core.js';
@@ -27,7 +27,10 @@ export class Pull extends Follower {
     if (state.isContradicted && message.previousIndex <= baseIndex) state.isLogVoid = true;
   }
 
-  /** Are all entries of the append already dropped here? It may be late, and does not show whether the logs agree. */
+  /**
+   * Returns whether all entries of the append have already been dropped from this log. Such an append may be late, and does not
+   * show whether the logs agree.
+   */
   #endsBefore(baseIndex: number, { previousIndex, previousTerm, entries }: Append): boolean {
     const lastTerm = entries.at(-1)?.term ?? previousTerm;
     return previousIndex + entries.length < baseIndex && lastTerm <= this.state.log.term(baseIndex);
@@ -39,7 +42,7 @@ export class Pull extends Follower {
   }
 
   protected override reject(from: NodeId, { previousIndex, previousTerm }: Append): void {
-    // Never asks for the refused place again.
+    // Fetch from before the rejected index, so that it is never requested again.
     this.#fetch(from, this.state.log.findByTerm(previousIndex - 1, previousTerm));
   }
 

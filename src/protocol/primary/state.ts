@@ -15,10 +15,10 @@ export class PrimaryState extends RaftState {
   /** The leader until an operator names another one (`appointment.ts`). */
   #appointed: NodeId | undefined;
   #settledIndex = 0;
-  /** The contradiction includes the beginning of the log: none of it can be used. */
+  /** Whether the conflict with the primary reaches back to the beginning of the log, so that none of the log can be used. */
   isLogVoid = false;
 
-  /** An entry is committed once its primary has it; it is known later that a majority has it too. */
+  /** The highest index known to be on a majority. It trails the commit index, since an entry is committed once the primary has it. */
   override get settledIndex(): number {
     return this.#settledIndex;
   }
@@ -28,7 +28,7 @@ export class PrimaryState extends RaftState {
   }
 
   /**
-   * Number of replicas that must have a write in addition to the primary before a client gets the answer, so that the next
+   * Number of replicas that must have a write in addition to the primary before a client gets the response, so that the next
    * primary has it too.
    */
   leastReplicas(voters: number): number {

@@ -14,7 +14,7 @@ import type { PrimaryState } from './state.js';
 
 export class Supply extends Replication {
   declare protected readonly state: PrimaryState;
-  /** Open requests of followers. */
+  /** The pending fetch request of each follower. */
   readonly #open = new Map<NodeId, Fetch>();
 
   override tick(mayStepDown: boolean): void {
@@ -23,8 +23,8 @@ export class Supply extends Replication {
   }
 
   /**
-   * Nothing is committed while this disk hangs. The others continue without the entries that it has not written, if there are
-   * enough of them.
+   * Hands leadership to another member while this disk hangs, since nothing can be committed. If there are enough others, they
+   * continue without the entries that it has not written. Returns whether it has stepped down.
    */
   #standsAside(): boolean {
     const { state } = this;
@@ -52,7 +52,7 @@ export class Supply extends Replication {
     state.sendPending = true;
   }
 
-  /** A follower that has received a state since its request has more than it said then. */
+  /** Drops the pending request of a follower that has since received a snapshot, and so has more than it reported then. */
   override handleAppendResponse(from: NodeId, message: AppendResponse): void {
     const asked = this.#open.get(from);
     if (message.success && asked !== undefined && asked.nextIndex <= message.index) this.#open.delete(from);
@@ -64,12 +64,12 @@ export class Supply extends Replication {
     const { state } = this;
     const asked = this.#open.get(progress.id);
     if (asked !== undefined && asked.term === state.term && this.#answer(progress, asked)) return;
-    // A request, an answer or an acknowledgement was lost; or the epoch has just begun.
+    // A request, a response or an acknowledgement was lost, or the epoch has just begun.
     const isMissed = asked?.term !== state.term || progress.matchIndex < state.persistedIndex;
     if (isMissed && state.nowMs >= progress.retryAtMs) this.askAgain(progress);
   }
 
-  /** False: there is nothing to send yet. */
+  /** Responds to a fetch request. Returns false if there is nothing to send yet. */
   #answer(progress: Progress, { nextIndex, previousTerm }: Fetch): boolean {
     const { log, persistedIndex, options, nowMs } = this.state;
     let previousIndex = nextIndex - 1;
@@ -101,7 +101,7 @@ export class Supply extends Replication {
     this.advanceCommit();
   }
 
-  /** A member has more of the log, or this node's disk has. */
+  /** Advances the settled index after a member or this node's disk has stored more of the log. */
   override advanceCommit(): void {
     const { state } = this;
     if (state.role !== 'leader') return;

@@ -1,10 +1,10 @@
-/** Shared by the parts of one core: options, clock, peers, outbox, the time of the present call, counters. */
+/** The state shared by the parts of one core: options, clock, peers, outbox, the time of the current call, and counters. */
 import { HybridClock } from '../time/hybrid-clock.js';
 import { QuorumOutbox } from './outbox.js';
 import { Peers } from './peers.js';
 import type { QuorumCoreOptions, QuorumTiming, VersionedRecords } from './types.js';
 
-/** Message ids begin at random, so that an answer to an earlier process is not mistaken for one to this process. */
+/** Message ids start at random, so that a response to an earlier process is not mistaken for one to this process. */
 const FIRST_IDS = 2 ** 32;
 
 export class QuorumContext {
@@ -14,7 +14,7 @@ export class QuorumContext {
   readonly clock: HybridClock;
   readonly outbox = new QuorumOutbox();
   readonly peers = new Peers();
-  /** Sends the writes gathered so far: requests that are sent early must follow them. */
+  /** Sends the writes batched so far. Other requests that are sent early must follow them. */
   closeWrites: () => void = () => {};
   nowMs = 0;
   timeMs = 0;

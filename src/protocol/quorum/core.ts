@@ -6,13 +6,13 @@
  * `time/hybrid-clock.ts` assigns versions.
  *
  * Invariants:
- * - any message may be lost, repeated, late or out of order: answers are taken once, and unexpected ones are ignored;
- * - an answer never acknowledges a request that has timed out, even when this process was blocked and handles the answer before
+ * - any message may be lost, repeated, late or out of order: responses are handled once, and unexpected ones are ignored;
+ * - a response never acknowledges a request that has timed out, even when this process was blocked and handles the response before
  *   the next tick;
- * - the messages of one turn are sent in this order: mutations, then queries, so that a replica has the writes of a turn before
- *   it answers the reads of that turn. For a single key they are sent in the order of the requests. That does not cover a read
- *   that asks a further replica later: a client whose read must not see its own later write sends the write after the read is
- *   answered, as Redis connections do (`api/resp/unanswered-reads.ts`).
+ * - the messages of one loop iteration are sent in this order: mutations, then queries, so that a replica has the writes of an
+ *   iteration before it serves the reads of that iteration. For a single key they are sent in the order of the requests. That
+ *   does not cover a read that asks a further replica later: a client whose read must not see its own later write sends the write
+ *   after the read is answered, as Redis connections do (`api/resp/unanswered-reads.ts`).
  */
 import { VERSION_EPOCH_MS } from '../../base/eventual-version.js';
 import { COUNTERS_PER_MS, composeVersion, MAX_ORDINALS, versionOrdinal } from '../time/hybrid-clock.js';
@@ -32,7 +32,7 @@ import type {
 } from './types.js';
 import { Writes } from './writes.js';
 
-/** Usual ticks come more often. After a longer gap time-outs are checked before an answer is taken. */
+/** Ticks normally come more often than this. After a longer gap, timeouts are checked before a response is handled. */
 const LATE_TICK_MS = 100;
 
 const LAST_COUNTER = COUNTERS_PER_MS - 1;
@@ -139,8 +139,8 @@ export class QuorumCore implements QuorumCoreContract {
   }
 
   /**
-   * Versions that arrived in another way (repair between replicas, a flush): the clock continues above them. False: the version
-   * is too far ahead.
+   * Advances the clock past a version that arrived by another route (repair between replicas, a flush). Returns false if the
+   * version is too far ahead.
    */
   observe(version: number, timeMs: number): boolean {
     return this.#context.clock.observe(version, timeMs);
@@ -157,8 +157,8 @@ export class QuorumCore implements QuorumCoreContract {
   }
 
   /**
-   * A version at or above all that this node has assigned, `atLeast`, and all that other nodes have assigned by this time; later
-   * versions of this node are above it. 0: the clock would have to run too far ahead.
+   * Returns a version at or above `atLeast`, all versions that this node has assigned, and all that other nodes have assigned by
+   * this time. Later versions of this node are above it. Returns 0 if the clock would have to run too far ahead.
    */
   fence(timeMs: number, atLeast: number): number {
     const { clock } = this.#context;

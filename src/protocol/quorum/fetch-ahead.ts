@@ -8,9 +8,9 @@
 import { tokenOf } from '../../base/slots.js';
 import type { VersionedRecords } from './types.js';
 
-/** More at a time would evict each other from the processor's cache. */
+/** The maximum number of records prefetched at a time. More would evict each other from the CPU cache. */
 const MOST_TOGETHER = 128;
-/** Fewer are not worth the walk. */
+/** The minimum number of records for which prefetching is worth the extra pass. */
 const LEAST_TOGETHER = 4;
 
 interface KeyOfBucket {
@@ -18,7 +18,7 @@ interface KeyOfBucket {
   readonly key: Buffer;
 }
 
-/** Fetches for the items from index `from` on, in a group of suitable size. Returns their tokens: call again with the index after them. */
+/** Prefetches a batch of items, starting at index `from`, and returns their key hashes. Call it again with the index after them. */
 export function fetchAhead(
   store: VersionedRecords,
   items: readonly KeyOfBucket[],

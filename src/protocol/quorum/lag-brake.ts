@@ -1,14 +1,14 @@
 /**
- * Delays the answers of writes that only need this node's memory (w = 1) while the other replicas lag behind.
+ * Backpressure for writes that only need this node's memory (w = 1): delays their responses while the other replicas lag behind.
  *
- * A client that gets its answers at once may write faster than the other replicas can follow. Without a brake the lag grows until
- * acknowledgements time out, and every write becomes a hint as well, which is written to the journal and sent once more. So when
- * too much is unacknowledged the client waits a little, as a connection's sender does when the receiver's window is full.
+ * A client that gets its responses at once may write faster than the other replicas can follow. The lag would grow until
+ * acknowledgements time out, and every write would also become a hint, which is journaled and sent once more. So when too much is
+ * unacknowledged the client waits a little, as a TCP sender does when the receiver's window is full.
  *
  * Invariants:
- * - an answer is held for at most `MAX_HELD_MS`: w = 1 does not depend on other replicas, and a replica that hangs must not block
- *   it;
- * - answers are given once, in the order of their writes.
+ * - a response is held for at most `MAX_HELD_MS`: w = 1 does not depend on other replicas, and a replica that hangs must not
+ *   block it;
+ * - responses are delivered once, in the order of their writes.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { QuorumWrite } from './types.js';
@@ -25,7 +25,7 @@ interface Held {
 export class LagBrake {
   #held: Held[] = [];
 
-  /** Must the answer of a further write be held? */
+  /** Returns whether the response to the next write must be held. */
   isOn(unackedBytes: number): boolean {
     return this.#held.length > 0 || unackedBytes > LIMITS.maxReplicaLagBytes;
   }
@@ -45,7 +45,7 @@ export class LagBrake {
     if (due > 0) this.#answer(this.#held.splice(0, due));
   }
 
-  /** Gives all held answers. */
+  /** Delivers all held responses. */
   release(): void {
     const held = this.#held;
     this.#held = [];

@@ -1,18 +1,18 @@
 /**
- * The recent latency of one peer: a moving average for choosing peers, and a quantile above which an answer counts as late ("The
+ * The recent latency of one peer: a moving average for choosing peers, and a quantile above which a response counts as late ("The
  * Tail at Scale", Dean and Barroso 2013).
  *
- * Answers are counted in buckets whose bounds grow by a quarter of a power of two, and all counts are halved regularly: the
- * quantile follows recent answers, is never too low, and at most a fifth too high.
+ * Responses are counted in buckets whose bounds grow by a quarter of a power of two, and all counts are halved regularly: the
+ * quantile follows recent responses, is never too low, and at most a fifth too high.
  */
 
 const SMALLEST_MS = 0.0625;
 const BUCKETS_PER_DOUBLING = 4;
 /** Up to 65 seconds: 20 doublings. */
 const BUCKETS = 20 * BUCKETS_PER_DOUBLING;
-/** Counts are halved after this number of answers, so that the latest few hundred decide. */
+/** Counts are halved after this number of responses, so that the latest few hundred dominate. */
 const HALVED_AT = 512;
-/** Weight of one answer in the moving average: a peer that has recovered is trusted again after some ten answers. */
+/** The weight of one response in the moving average. A peer that has recovered is trusted again after about ten responses. */
 const WEIGHT = 0.15;
 
 function bucketOf(latencyMs: number): number {
@@ -26,7 +26,7 @@ export class Latency {
   #total = 0;
   readonly #counts = new Uint32Array(BUCKETS);
 
-  /** 0 before the first answer. */
+  /** The moving average of the latency, or 0 before the first response. */
   get meanMs(): number {
     return this.#meanMs;
   }
@@ -34,14 +34,14 @@ export class Latency {
   record(latencyMs: number): void {
     const sampleMs = Math.max(0, latencyMs);
     this.#samples++;
-    // The first answers have equal weight, so that the average does not start at zero.
+    // The first responses have equal weight, so that the average does not start at zero.
     this.#meanMs += (sampleMs - this.#meanMs) * Math.max(WEIGHT, 1 / this.#samples);
     const bucket = bucketOf(sampleMs);
     this.#counts[bucket] = this.#counts[bucket]! + 1;
     if (++this.#total >= HALVED_AT) this.#halve();
   }
 
-  /** The time within which this share of the recent answers arrived; 0 before the first. */
+  /** Returns the time within which this share of the recent responses arrived, or 0 before the first. */
   quantileMs(quantile: number): number {
     if (this.#total === 0) return 0;
     const wanted = quantile * this.#total;

@@ -1,6 +1,6 @@
 /**
- * Sends the newest record to stale replicas (read repair: Dynamo, section 5). The records of one turn for one peer are sent in
- * one batch; those for this node's own store are merged at once and journaled.
+ * Sends the newest record to stale replicas (read repair: Dynamo, section 5). The records of one loop iteration for one peer are
+ * sent in one batch; those for this node's own store are merged at once and journaled.
  *
  * A repair promises no more than the write that it repeats: it is acknowledged from memory, without waiting for a sync.
  */
@@ -15,7 +15,7 @@ import type { QuorumRecord } from './types.js';
 export class MendBatch {
   readonly encoder: MutationEncoder;
   readonly reads: PendingRead[] = [];
-  /** Index of the peer in the set of each read. */
+  /** For each read, the peer's index in its replica set. */
   readonly members: number[] = [];
   readonly versions: number[] = [];
   sentMs = 0;
@@ -40,7 +40,7 @@ export class Mending {
   readonly #context: QuorumContext;
   readonly #open: ReplicaPeer[] = [];
   readonly #spareEncoders: MutationEncoder[] = [];
-  /** Records merged here in this turn. */
+  /** The records merged into the local store in this loop iteration. */
   readonly #local = new MutationEncoder();
 
   constructor(context: QuorumContext) {

@@ -1,4 +1,7 @@
-/** Gathers effects between two `takeEffects`. Empty parts are shared constants, so that an idle turn allocates nothing. */
+/**
+ * Collects effects between two calls of `takeEffects`. Empty parts are shared constants, so that an idle loop iteration allocates
+ * nothing.
+ */
 import type { MutationBatch, NodeId, OutgoingQuorumMessage, QuorumEffects, QuorumMessage } from './types.js';
 
 interface Hint {
@@ -39,12 +42,12 @@ export class QuorumOutbox {
     this.#messages.push({ to, message });
   }
 
-  /** A promise: it leaves only when everything handed out with it is synced. */
+  /** Sends a message that promises durability. It leaves only once everything handed out with it is synced. */
   sendAfterPersist(to: NodeId, message: QuorumMessage): void {
     this.#afterPersist.push({ to, message });
   }
 
-  /** A batch that the store has already merged. */
+  /** Journals a batch that the store has already merged. */
   journal(batch: MutationBatch): void {
     this.#journal.push(batch);
   }

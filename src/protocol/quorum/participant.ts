@@ -4,11 +4,11 @@
  * Invariants:
  * - versions further ahead of this node's time than the drift are refused;
  * - the journal gets exactly the accepted mutations: the batch as it arrived, or, when some were refused for a reason that a
- *   replay would not know again, the rest of it; and nothing when nothing was new;
+ *   replay could not reproduce, the rest of it; and nothing when nothing was new;
  * - a durable batch is acknowledged only after the journal is synced, even when nothing in it was new: the newer records may not
  *   be synced themselves;
  * - when another record of the key already has the same version, the version is reported as taken, whichever of the two is kept;
- * - while this node is filled after the loss of its disk it accepts mutations and answers no reads;
+ * - while this node is being filled after the loss of its disk it accepts mutations and answers no reads;
  * - a record that cannot be read is not an absent one: this node does not answer for its key.
  */
 import { LIMITS } from '../../base/limits.js';
@@ -37,7 +37,7 @@ export class Participant {
   readonly #context: QuorumContext;
   readonly #encoder = new MutationEncoder();
 
-  // The present batch
+  // The state of the current batch
   #notes: MutationNote[] = [];
   #isWrite = false;
   #isHint = false;
@@ -96,7 +96,8 @@ export class Participant {
       case 'applied':
         this.#applied++;
         if (!this.#isWrite) return;
-        // The coordinator assigned this version before, and forgot it in a crash. Its present write must not look like the earlier one.
+        // The coordinator assigned this version before, and forgot it in a crash. Its current write must not look like the
+        // earlier one.
         if (store.previousVersion === version) this.#notes.push({ position, what: 'newer', version });
         else if (store.previousLive) this.#notes.push(livedNote(position));
         return;
@@ -115,7 +116,7 @@ export class Participant {
     }
   }
 
-  /** The present batch without the refused mutations. */
+  /** Returns the current batch without the rejected mutations. */
   #takenOf(mutations: readonly Mutation[]): MutationBatch {
     const rejected = new Set(this.#rejected);
     mutations.forEach(({ bucketId, key, value, version, expiresAtMs }, position) => {

@@ -2,10 +2,10 @@
  * What a core knows of other nodes: which can be reached, their unanswered messages, their latency; and for each replica set
  * which of its members to ask first.
  *
- * Order of asking: the peer with the lowest average latency of its recent answers. The average counts up to twice for a busy
- * peer. The age of its oldest unanswered query counts instead when that is greater, so that a peer that hangs falls behind before
- * its silence affects the average. Peers without answers yet come first; peers whose last report says that they are being filled
- * come last of all that can be reached.
+ * Peers are queried in order of the average latency of their recent responses, which is up to doubled for a busy peer. The age of
+ * its oldest unanswered query counts instead when that is greater, so that a peer that hangs falls behind before its silence
+ * affects the average. Peers that have not responded yet come first; peers whose last report says that they are being filled come
+ * last of all that can be reached.
  */
 
 import { Latency } from './latency.js';
@@ -23,32 +23,32 @@ const REPORT_WEIGHT = 0.3;
 export class ReplicaPeer {
   readonly id: NodeId;
   reachable = false;
-  /** Its last report says that it has lost its disk and cannot answer yet. */
+  /** Whether the peer last reported that it has lost its disk and cannot serve reads yet. */
   isFilling = false;
   readonly latency = new Latency();
-  /** Its load relative to the busiest node, 0 to 1, as nodes report them. */
+  /** The peer's reported load relative to the busiest node, from 0 to 1. */
   load = 0;
   /** Sent and unanswered messages by id, oldest first. */
   readonly writes = new Map<number, WriteBatch>();
   readonly mends = new Map<number, MendBatch>();
   readonly queries = new Map<number, QueryBatch>();
-  /** Gathered in this turn. */
+  /** The batches being collected in this loop iteration. */
   openQueries: QueryBatch | undefined = undefined;
   openMends: MendBatch | undefined = undefined;
-  /** When it was last asked, or first considered; undefined before. */
+  /** When the peer was last queried, or first considered for a query. Undefined before that. */
   lastAskedMs: number | undefined = undefined;
 
   constructor(id: NodeId) {
     this.id = id;
   }
 
-  /** Has it not been asked for this time? */
+  /** Returns whether the peer has not been queried for at least `afterMs`. */
   isForgotten(nowMs: number, afterMs: number): boolean {
     this.lastAskedMs ??= nowMs;
     return nowMs - this.lastAskedMs >= afterMs;
   }
 
-  /** The expected duration of an answer. */
+  /** Returns the expected response time. */
   expectedMs(nowMs: number): number {
     const meanMs = this.latency.meanMs * (1 + this.load);
     if (this.queries.size === 0) return meanMs;
@@ -66,9 +66,9 @@ export class KnownSet {
   readonly openWrites: (WriteBatch | undefined)[] = [undefined, undefined, undefined, undefined];
   /** Members that can be reached, this node included. */
   reachableMembers = 0;
-  /** The change of reachability on which this is based. */
+  /** The reachability epoch for which `reachableMembers` was counted. */
   epoch = -1;
-  /** Indexes in `peers` in the order of asking, and when it was computed. */
+  /** Indexes into `peers` in query order, and when that order was computed. */
   readonly #order: number[];
   readonly #expectedMs: number[];
   #orderedAtMs = Number.NEGATIVE_INFINITY;
@@ -87,7 +87,7 @@ export class KnownSet {
     this.#orderedAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Can a quorum be reached? `answersSelf`: this node counts, where it is a member. */
+  /** Returns whether a quorum is reachable. If `answersSelf` is true, this node counts, provided that it is a member. */
   canReach(count: 'r' | 'w', wanted: number, answersSelf = true): boolean {
     const { parts, includesSelf } = this.set;
     if (parts === undefined)
@@ -99,7 +99,7 @@ export class KnownSet {
     return spareOf(parts, reachable, count, wanted) >= 0;
   }
 
-  /** Indexes in `peers`, reachable ones first, the fastest of them first. Renewed each millisecond. */
+  /** Returns indexes into `peers`, reachable ones first, and among them the fastest first. Recomputed at most once per millisecond. */
   order(nowMs: number): readonly number[] {
     if (nowMs - this.#orderedAtMs < 1 || this.#order.length < 2) return this.#order;
     this.#orderedAtMs = nowMs;
@@ -129,7 +129,7 @@ export class KnownSet {
 export class Peers {
   readonly #peers = new Map<NodeId, ReplicaPeer>();
   readonly #sets = new WeakMap<ReplicaSet, KnownSet>();
-  /** Requests of one turn often use the same set. */
+  /** The last set that was looked up. Requests of one loop iteration often use the same set. */
   #lastSet: KnownSet | undefined = undefined;
   #epoch = 0;
 

@@ -1,11 +1,11 @@
-/** A read in progress: the answer of each replica, and the newest record so far. */
+/** A read in progress: the response of each replica, and the newest record so far. */
 import type { KnownSet } from './peers.js';
 import { bitOf, SELF, spareOf } from './replica-parts.js';
 import type { QuorumRead, QuorumRecord, ReplicaPart } from './types.js';
 
 /** State of one other member: the version that it holds (0: none), or one of these. */
 export const UNASKED = -1;
-/** Asked; no answer yet. */
+/** The member was queried and has not responded yet. */
 export const ASKED = -2;
 /** The member did not answer, or its answer was of no use. */
 export const FAILED = -3;
@@ -16,15 +16,15 @@ export class PendingRead {
   readonly read: QuorumRead;
   readonly known: KnownSet;
   readonly deadlineMs: number;
-  /** By index in the set's other members. */
+  /** The state of each of the set's other members, by index. */
   readonly members: number[];
-  /** The version held here; `UNASKED` when this node is no replica. */
+  /** The version held here, or `UNASKED` if this node is not a replica. */
   localVersion: number;
   /** The newest record so far. */
   record: QuorumRecord | undefined;
-  /** The member that is asked once more, for the record whose version it reported; -1: none. */
+  /** The member from which the record is being fetched after it reported only the version, or -1 if none. */
   fetchingFrom = -1;
-  /** The caller has its answer; the rest is repair. */
+  /** Whether the caller has its response, so that only repair remains. */
   replied = false;
   /** A stale replica was found. */
   repaired = false;
@@ -34,7 +34,7 @@ export class PendingRead {
   ahead = false;
   /** A replica cannot read its record. */
   damaged = false;
-  /** Index in the list of pending reads; -1: ended. */
+  /** The index in the list of pending reads, or -1 once the read has ended. */
   index = -1;
 
   // Counts as of the last `count`. While replicas change `answered` and `current` describe the part with the fewest to spare.
@@ -43,7 +43,7 @@ export class PendingRead {
   /** Members that were asked and have not answered yet. */
   awaited = 0;
   mending = 0;
-  /** The newest version known from any replica or from the present record. */
+  /** The newest version known from any replica or from `record`. */
   newest = 0;
   /** Replicas known to hold the newest version. */
   current = 0;
@@ -68,19 +68,19 @@ export class PendingRead {
     return this.record === undefined ? 0 : this.record.version;
   }
 
-  /** Must the found record count as removed? Then no known record could repair any replica. */
+  /** Whether the found record must count as removed. If so, no known record can be used to repair a replica. */
   get isHidden(): boolean {
     return this.newest > 0 && this.newest < this.hiddenBelow && this.current < this.read.r;
   }
 
-  /** Can enough members still answer? */
+  /** Whether enough members can still respond. */
   get canAnswer(): boolean {
     const { parts } = this.read.replicas;
     if (parts === undefined) return this.answered + this.awaited >= this.read.r;
     return this.#tally(parts, (state) => state >= 0 || state === MENDING || state === ASKED) >= this.read.r;
   }
 
-  /** Can enough members still get the newest record? */
+  /** Whether enough members can still get the newest record. */
   get canBeCurrent(): boolean {
     const { parts } = this.read.replicas;
     if (parts === undefined) return this.current + this.mending + this.awaited >= this.read.r;
@@ -90,7 +90,7 @@ export class PendingRead {
     );
   }
 
-  /** At least r when both parts have their quorum among the members in this state. */
+  /** Returns at least r if both parts have a quorum among the members whose state satisfies `counts`. */
   #tally(parts: readonly ReplicaPart[], counts: (state: number) => boolean): number {
     let members = this.localVersion >= 0 && counts(this.localVersion) ? SELF : 0;
     for (let member = 0; member < this.members.length; member++)

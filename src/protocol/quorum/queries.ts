@@ -1,6 +1,6 @@
 /**
- * Queries to peers: one message has all queries of one turn to one peer. When an answer takes longer than the peer's usual p99
- * its readers ask one more replica ("The Tail at Scale", Dean and Barroso 2013; Cassandra's rapid read protection).
+ * Queries to peers: one message has all queries of one loop iteration to one peer. When a response takes longer than the peer's
+ * usual p99, its reads query one more replica ("The Tail at Scale", Dean and Barroso 2013; Cassandra's rapid read protection).
  */
 import { LIMITS } from '../../base/limits.js';
 import type { QuorumContext } from './context.js';
@@ -8,11 +8,11 @@ import type { ReplicaPeer } from './peers.js';
 import type { PendingRead } from './pending-read.js';
 import type { ReadQuery } from './types.js';
 
-/** The queries of one message, with the reads that ask: three arrays of equal length. */
+/** The queries of one message, with the reads that sent them, as three arrays of equal length. */
 export class QueryBatch {
   readonly queries: ReadQuery[] = [];
   readonly reads: PendingRead[] = [];
-  /** Index of the peer in the set of each read. */
+  /** For each read, the peer's index in its replica set. */
   readonly members: number[] = [];
   sentMs = 0;
   /** When its reads ask another replica. */
@@ -22,16 +22,16 @@ export class QueryBatch {
 
 /** The outcome of queries. */
 export interface QueryEvents {
-  /** The answer is late: ask one more replica. */
+  /** The response is late, so one more replica should be queried. */
   late(read: PendingRead, member: number): void;
-  /** No answer will come. */
+  /** No response will come. */
   unanswered(read: PendingRead, member: number): void;
 }
 
-/** Size of the filter for the keys of one turn: few of them share a bit. */
+/** The size of the filter for the keys of one loop iteration, large enough that few of them share a bit. */
 const FILTER_BITS = 16_384;
 
-/** Keys differ most in their last bytes. */
+/** Hashes only the length and the last bytes of a key, where keys differ most. */
 function filterBitOf(key: Buffer): number {
   const { length } = key;
   let hash = length;
@@ -76,7 +76,7 @@ export class Queries {
     }
   }
 
-  /** May there be an unsent query for this key? */
+  /** Returns whether there may be an unsent query for this key. */
   mayAskFor(key: Buffer): boolean {
     if (this.#open.length === 0) return false;
     const bit = filterBitOf(key);
@@ -97,14 +97,14 @@ export class Queries {
     const context = this.#context;
     const { speculationQuantile, minSpeculationMs } = context.timing;
     const usualMs = peer.latency.quantileMs(speculationQuantile);
-    // A peer that has become unreachable in this turn counts as late.
+    // A peer that has become unreachable in this loop iteration counts as late.
     batch.lateMs = batch.sentMs + (peer.reachable ? Math.max(usualMs, minSpeculationMs) : 0);
     const id = context.nextMessageId();
     peer.queries.set(id, batch);
     context.outbox.send(peer.id, { kind: 'read', id, queries: batch.queries });
   }
 
-  /** The queries that an answer belongs to; returned only once. */
+  /** Removes and returns the batch of queries that a response belongs to. */
   answered(peer: ReplicaPeer, id: number): QueryBatch | undefined {
     const batch = peer.queries.get(id);
     if (batch === undefined) return undefined;
@@ -151,7 +151,7 @@ export class Queries {
     for (let i = 0; i < batch.reads.length; i++) events.unanswered(batch.reads[i]!, batch.members[i]!);
   }
 
-  /** When the next answer will be late; Infinity: none is expected. */
+  /** Returns when the next response becomes late, or Infinity if none is expected. */
   nextDeadlineMs(): number {
     let next = Number.POSITIVE_INFINITY;
     for (const peer of this.#context.peers.all()) {

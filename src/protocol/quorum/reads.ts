@@ -11,7 +11,7 @@
  * - with repair, a read answers only once r replicas hold the returned record. So with r + w > n no later read returns an older
  *   record, even after a read that met an unacknowledged write. A replica that refuses the repair (no memory) counts as if it
  *   held the record: the read must not fail because a replica is full, and an acknowledged write has its w replicas without it;
- * - a record that is too far ahead of this node's clock counts as no answer, and a replica that refuses a repair for that reason
+ * - a record that is too far ahead of this node's clock counts as no response, and a replica that refuses a repair for that reason
  *   does not hold it: a clock that runs ahead neither affects other reads nor makes them return older records;
  * - a replica that is being filled after the loss of its disk, including this node, does not count
  *   (`../anti-entropy/filling.ts`): with too few others the read fails as if it were away. The same holds for a replica whose
@@ -21,7 +21,7 @@
  *   replica is repaired, and comparisons of replicas resolve it (`../anti-entropy/removal-knowledge.ts`);
  * - a read that ends with the first record found (`firstFound`) reports an absent key only when every reachable replica has said
  *   so, or the time is up;
- * - a callback is called once, and after it the read continues only for repair: with late answers, and with a small probability
+ * - a callback is called once, and after it the read continues only for repair: with late responses, and with a small probability
  *   with all members (`readRepairChance`), limited per second so that other reads do not become slow. Reads answered by this node
  *   alone are gathered for that until the next tick.
  *
@@ -47,9 +47,9 @@ import {
 
 /** A peer that has not been asked for this time is asked once in addition to the others. */
 const PROBE_AFTER_MS = 100;
-/** Interval for counting queries to further replicas: short, so that they do not come in bursts. */
+/** The window for rate-limiting read repair queries to further replicas. It is short, so that they do not come in bursts. */
 const LOOKS_INTERVAL_MS = 100;
-/** In place of a version: send only the version. */
+/** Sent in place of a known version to request only the version, without the record. */
 const VERSION_ALONE = -1;
 
 const NO_VALUE = Buffer.alloc(0);
@@ -59,10 +59,13 @@ export class Reads implements QueryEvents, MendEvents {
   readonly #queries: Queries;
   readonly #mending: Mending;
   readonly #pending: PendingRead[] = [];
-  /** Queries to further replicas in the present interval, and its beginning. */
+  /** The number of read repair checks in the current window, and the start of that window. */
   #looks = 0;
   #looksSinceMs = Number.NEGATIVE_INFINITY;
-  /** Reads answered only from here; the others are asked with the next tick, in one message for all these reads. */
+  /**
+   * Reads that were served locally and chosen for read repair. The other replicas are queried at the next tick, in one message
+   * for all these reads.
+   */
   #toLookAt: QuorumRead[] = [];
 
   constructor(context: QuorumContext) {
@@ -75,7 +78,7 @@ export class Reads implements QueryEvents, MendEvents {
     return this.#queries.hasOpen || this.#mending.hasOpen;
   }
 
-  /** `token`: of the key. */
+  /** Starts a read. `token` is the hash of its key. */
   read(read: QuorumRead, token: number): void {
     const context = this.#context;
     const set = read.replicas;
@@ -148,7 +151,7 @@ export class Reads implements QueryEvents, MendEvents {
     this.#queries.ask(pending.known.peers[member]!, pending, member, knownVersion);
   }
 
-  /** Asks one more member; false: there is none. */
+  /** Queries one more member. Returns false if none is left. */
   #askFurther(pending: PendingRead): boolean {
     for (const member of pending.known.order(this.#context.nowMs)) {
       if (pending.members[member] !== UNASKED || !pending.known.peers[member]!.reachable) continue;
@@ -158,7 +161,7 @@ export class Reads implements QueryEvents, MendEvents {
     return false;
   }
 
-  /** Should the remaining replicas be checked after this read? */
+  /** Decides whether the remaining replicas are checked for repair after this read. */
   #looksFurther(read: QuorumRead): boolean {
     const { timing, nowMs, options } = this.#context;
     const isChosen =
@@ -175,7 +178,7 @@ export class Reads implements QueryEvents, MendEvents {
     return ++this.#looks <= (LIMITS.maxReadRepairLooksPerSecond * LOOKS_INTERVAL_MS) / 1000;
   }
 
-  /** Compares the present records here with the other replicas, for reads that were answered only from here. */
+  /** Compares the current local records with the other replicas, for reads that were served locally. */
   #lookAtOthers(): void {
     if (this.#toLookAt.length === 0) return;
     const reads = this.#toLookAt;
@@ -195,7 +198,7 @@ export class Reads implements QueryEvents, MendEvents {
     if (pending.awaited === 0) this.#drop(pending);
   }
 
-  // Answers
+  // Responses
 
   answered(peer: ReplicaPeer, id: number, answers: readonly ReadAnswer[]): void {
     const batch = this.#queries.answered(peer, id);
@@ -214,7 +217,7 @@ export class Reads implements QueryEvents, MendEvents {
     }
   }
 
-  /** The version that the member holds, or `FAILED` when the answer does not say. */
+  /** Processes a response. Returns the version that the member holds, or `FAILED` if the response does not say. */
   #take(pending: PendingRead, answer: ReadAnswer, knownVersion: number): number {
     const { clock, timeMs } = this.#context;
     switch (answer.what) {
@@ -249,7 +252,7 @@ export class Reads implements QueryEvents, MendEvents {
     return FAILED;
   }
 
-  /** An acknowledgement of mutations may belong to repairs of this node's reads. */
+  /** Handles an acknowledgement of mutations, if it belongs to repairs of this node's reads. */
   mended(peer: ReplicaPeer, id: number, notes: readonly MutationNote[]): void {
     const batch = this.#mending.acknowledged(peer, id);
     if (batch === undefined) return;
@@ -291,7 +294,7 @@ export class Reads implements QueryEvents, MendEvents {
     if (this.#askFurther(pending)) this.#context.speculativeReads++;
   }
 
-  // Consequences
+  // Advancing reads
 
   #advance(pending: PendingRead): void {
     const { read } = pending;
@@ -345,7 +348,7 @@ export class Reads implements QueryEvents, MendEvents {
     return pending.awaited === 0 && pending.mending === 0 && pending.fetchingFrom < 0;
   }
 
-  /** A member that holds the newest version and can be asked for it; -1: none. */
+  /** Returns a reachable member that holds the newest version, or -1 if there is none. */
   #holder(pending: PendingRead, exceptFor: number): number {
     const { members, known, newest } = pending;
     for (let member = 0; member < members.length; member++)
@@ -425,13 +428,13 @@ export class Reads implements QueryEvents, MendEvents {
       this.#pending[last.index] = last;
     }
     pending.index = -1;
-    // Messages that are never answered still refer to this read for a while.
+    // Release the record, because unanswered messages still refer to this read for a while.
     pending.record = undefined;
   }
 
   // Time and links
 
-  /** May there be an unsent query for this key? */
+  /** Returns whether there may be an unsent query for this key. */
   mayAskFor(key: Buffer): boolean {
     return this.#queries.mayAskFor(key);
   }
@@ -446,7 +449,7 @@ export class Reads implements QueryEvents, MendEvents {
     for (let i = this.#pending.length - 1; i >= 0; i--) {
       const pending = this.#pending[i];
       if (pending === undefined || pending.deadlineMs > nowMs) continue;
-      // Enough members have answered; one more might have had a record.
+      // A read that has its quorum, and was only waiting in case another member had a record, reports the key as absent.
       const { r, firstFound } = pending.read;
       const isAbsent = pending.isHidden || (firstFound === true && pending.newest === 0);
       if (pending.answered >= r && isAbsent) this.#hide(pending);
@@ -461,7 +464,7 @@ export class Reads implements QueryEvents, MendEvents {
     return this.#queries.nextDeadlineMs();
   }
 
-  /** The answers of this peer cannot be relied on. */
+  /** Stops waiting for the responses of a peer that has become unreachable. */
   unreachable(peer: ReplicaPeer): void {
     this.#queries.hurry(peer);
   }

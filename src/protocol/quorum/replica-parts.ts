@@ -1,7 +1,7 @@
 /**
  * Quorums while the replicas of a slot change: the old and the new replicas are the two parts of one set, and each part needs a
- * quorum of its own (`cluster/replica-changes.ts` has the reason). Members are bits: bit 0 is this node, bit i + 1 the set's
- * other member i.
+ * quorum of its own (`cluster/replica-changes.ts` has the reason). Members are represented as a bit mask: bit 0 is this node, and
+ * bit i + 1 is the set's other member i.
  */
 import type { ReplicaPart, ReplicaSet } from './types.js';
 
@@ -18,8 +18,8 @@ function countOf(bits: number): number {
 }
 
 /**
- * How many of `members` there are beyond the quorum, in the part with the fewest to spare; negative: the number of missing ones.
- * Where nothing changes the set itself is the only part.
+ * Returns by how many `members` exceed the quorum, in the part with the fewest to spare. A negative result is the number that are
+ * missing. If the replicas are not changing, the set itself is the only part.
  */
 export function spareOf(
   parts: readonly ReplicaPart[],

@@ -40,10 +40,10 @@ export function isDead(record: { readonly expiresAtMs: number }, nowMs: number):
   return record.expiresAtMs !== 0 && record.expiresAtMs <= nowMs;
 }
 
-/** In place of a record: there may be one, but it cannot be read here. This replica does not answer for the key. */
+/** Returned in place of a record that may exist but cannot be read here. This replica cannot serve the key. */
 export const UNREADABLE: unique symbol = Symbol('unreadable');
 
-/** The result of a merge. `older` and `equal`: nothing changed. */
+/** The result of a merge. With `older` and `equal`, nothing has changed. */
 export type MergeResult = 'applied' | 'equal' | 'older' | 'refused';
 
 /**
@@ -52,22 +52,22 @@ export type MergeResult = 'applied' | 'equal' | 'older' | 'refused';
  */
 export interface VersionedRecords {
   /**
-   * Prepares for calls with the keys of `tokens[from]` to before `tokens[to]`: may fetch their records from main memory together.
-   * Changes nothing.
+   * Prefetches from main memory the records for `tokens[from]` up to, but not including, `tokens[to]`. It is only a hint, and
+   * changes nothing.
    */
   prefetch(bucketId: number, tokens: Float64Array, from: number, to: number): void;
-  /** The stored record, dead or alive. `token`: of the key (`tokenOf`), here and below, when the caller knows it. */
+  /** Returns the stored record, dead or alive. Here and below, `token` is the key's hash (`tokenOf`), if the caller knows it. */
   read(bucketId: number, key: Buffer, token?: number): QuorumRecord | typeof UNREADABLE | undefined;
   /** The stored version of a key, 0 when there is none. */
   versionOf(bucketId: number, key: Buffer, token?: number): number;
   /**
-   * For a key that `read` does not find: a record of it below this version, held by another replica, may have been replaced by
-   * one that was removed here without a tombstone. 0: there is no such version.
+   * For a key that `read` does not find, returns the version below which another replica's record may have been replaced by one
+   * that was removed here without a tombstone. Returns 0 if there is no such version.
    */
   hiddenBelow(bucketId: number, key: Buffer, token?: number): number;
   /**
-   * Is the key absent although this replica has learned, by comparisons, of every write acknowledged up to this version? Then the
-   * record was removed, or replaced by one that was: a late hint must not bring it back.
+   * Returns whether the key is absent although this replica has learned, through comparisons, of every write acknowledged up to
+   * this version. If so, the record was removed, or replaced by one that was, and a late hint must not bring it back.
    */
   isOvertaken(bucketId: number, key: Buffer, version: number, token?: number): boolean;
   /**
@@ -89,7 +89,7 @@ export interface VersionedRecords {
   ): MergeResult;
   /** The version that was stored before the last merge, 0 when there was none. */
   readonly previousVersion: number;
-  /** Was there a live record before the last merge? */
+  /** Whether there was a live record before the last merge. */
   readonly previousLive: boolean;
 }
 
@@ -107,20 +107,20 @@ export interface ReplicaSet {
 
 /** The replicas before a change, or after it. */
 export interface ReplicaPart {
-  /** Bits as in `replica-parts.ts`. */
+  /** The members as a bit mask (`replica-parts.ts`). */
   readonly members: number;
   readonly size: number;
-  /** Quorums of this part; undefined: as in the request. */
+  /** The quorums of this part. If undefined, the request's quorums apply. */
   readonly r: number | undefined;
   readonly w: number | undefined;
 }
 
 /** The outcome of a write. */
 export type WriteOutcome =
-  /** `w` replicas have it. `version`: the assigned one. `existed`: one of them had a live record before. */
+  /** `w` replicas have the write. `version` is the assigned version, and `existed` is true if one of them had a live record before. */
   | { readonly ok: true; readonly version: number; readonly existed: boolean }
   | { readonly ok: false; readonly reason: QuorumFailure }
-  /** The write came with its version, and a replica holds a newer one. Some replicas may have accepted it all the same. */
+  /** The write has a client-supplied version, and a replica holds a newer one. Some replicas may have accepted it nevertheless. */
   | { readonly ok: false; readonly reason: 'overtaken'; readonly newerVersion: number };
 
 /**
@@ -149,13 +149,13 @@ export interface QuorumWrite {
   readonly replicas: ReplicaSet;
   /** Replicas that must have it before it is acknowledged, 1 to `replicas.members.length`. */
   readonly w: number;
-  /** Acknowledged only by replicas that have synced it; false: also by replicas that have it in memory. */
+  /** If true, only replicas that have synced the write acknowledge it. If false, having it in memory is enough. */
   readonly durable: boolean;
   /** Keep writes that an unreachable replica misses, to hand them over later. */
   readonly hinted: boolean;
   /**
-   * From a client that may repeat the write: the same each time, so a repeat changes nothing. The coordinator never changes it;
-   * undefined: the coordinator assigns the version.
+   * The version supplied by a client that may retry the write. It is the same on every attempt, so a retry changes nothing, and
+   * the coordinator never changes it. If undefined, the coordinator assigns the version.
    */
   readonly version?: number | undefined;
   /** Called once, possibly from within `submit`. */
@@ -173,14 +173,14 @@ export interface QuorumRead {
   readonly firstFound?: boolean;
   /** Repair stale replicas. */
   readonly repair: boolean;
-  /** Called once, possibly from within `submit`. The newest record, including dead ones; undefined: no replica has any. */
+  /** Called once, possibly from within `submit`, with the newest record, even a dead one, or with undefined if no replica has any. */
   found(record: QuorumRecord | undefined): void;
   failed(reason: QuorumFailure): void;
 }
 
 export type QuorumRequest = QuorumRead | QuorumWrite;
 
-/** The request needs only this node's memory: it is answered before any message for it is sent. */
+/** Returns whether the request needs only this node's memory, so that it completes before any message for it is sent. */
 export function needsMemoryAlone(request: QuorumRequest): boolean {
   if (!request.replicas.includesSelf || request.replicas.parts !== undefined) return false;
   return request.kind === 'read'
@@ -218,7 +218,10 @@ export type QuorumMessage =
 
 export interface MutationNote {
   readonly position: number;
-  /** `newer`: there was a newer record (`version`). `lived`: a live record was replaced. `ahead`: its version is too far ahead. */
+  /**
+   * `newer` means that there was a newer record, with `version`. `lived` means that a live record was replaced. `ahead` means
+   * that the mutation's version is too far ahead.
+   */
   readonly what: 'newer' | 'lived' | 'refused' | 'ahead';
   readonly version: number;
 }
@@ -226,15 +229,21 @@ export interface MutationNote {
 export interface ReadQuery {
   readonly bucketId: number;
   readonly key: Buffer;
-  /** The asking node holds this version: send the record only when it is newer. 0: it holds none; -1: send only the version. */
+  /**
+   * The version that the coordinator holds; the record is sent only if it is newer. 0 means that it holds none, and -1 requests
+   * only the version.
+   */
   readonly knownVersion: number;
 }
 
 /**
- * `removed`: no record either; one with a lower version than this, held by another replica, may have been replaced by one that
- * was removed here without a tombstone. `same`: the version that the asking node holds. `version`: another one, without the
- * record. `filling`: this replica has lost its disk and cannot answer reads before it is filled (`../anti-entropy/filling.ts`).
- * `damaged`: it cannot read the record.
+ * A replica's response to one query:
+ * - `removed`: there is no record here, and another replica's record below this version may have been replaced by one that was
+ *   removed here without a tombstone;
+ * - `same`: the replica has the version that the coordinator holds;
+ * - `version`: it has another version, sent without the record;
+ * - `filling`: it has lost its disk and cannot serve reads before it is filled (`../anti-entropy/filling.ts`);
+ * - `damaged`: it cannot read the record.
  */
 export type ReadAnswer =
   | { readonly what: 'none' }
@@ -253,24 +262,27 @@ export interface OutgoingQuorumMessage {
 
 /** The effects of a core, to be carried out in this order. */
 export interface QuorumEffects {
-  /** Already merged into the store; to be appended to the journal. */
+  /** Batches to append to the journal. They are already merged into the store. */
   readonly journal: readonly MutationBatch[];
-  /** May be sent before the journal is synced. */
+  /** Messages that may be sent before the journal is synced. */
   readonly messages: readonly OutgoingQuorumMessage[];
-  /** To be sent only once the journal, with the batches above, is synced. */
+  /** Messages to send only once the journal, with the batches above, is synced. */
   readonly messagesAfterPersist: readonly OutgoingQuorumMessage[];
   /** Writes that peers missed: to be kept durably for them. */
   readonly hints: readonly { readonly target: NodeId; readonly batch: MutationBatch }[];
-  /** Call `persisted(token)` once the journal, with the batches above, is synced; 0: no need. */
+  /** Unless it is 0, pass this to `persisted` once the journal, with the batches above, is synced. */
   readonly persistToken: number;
 }
 
 export interface QuorumTiming {
-  /** A request without its quorum by then fails. */
+  /** A request that has not reached its quorum within this time fails. */
   readonly timeoutMs: number;
   /** A version further ahead of this node's time is refused. */
   readonly maxClockDriftMs: number;
-  /** One more replica is asked when an answer takes longer than this share of the recent ones (0.99), and at least `minSpeculationMs`. */
+  /**
+   * One more replica is queried when a response takes longer than this quantile of the recent ones (0.99), and at least
+   * `minSpeculationMs`.
+   */
   readonly speculationQuantile: number;
   readonly minSpeculationMs: number;
   /** Share of reads, 0 to 1, after which the replicas beyond r are checked too. */
@@ -286,11 +298,11 @@ export interface QuorumCoreOptions {
   readonly timing: QuorumTiming;
   /** Highest version known to have been assigned or stored; the clock continues above it. */
   readonly lastVersion: number;
-  /** Present when this node has lost its disk: until it is filled its records answer no reads. */
+  /** Set if this node has lost its disk. Until it is filled, its records are not used for reads. */
   readonly filling?: FillingState | undefined;
   /** Bytes of writes in flight (sent, not acknowledged by all) above which new ones are refused as `overloaded`. */
   readonly maxUnackedBytes: number;
-  /** False: this peer's disk is full, and it accepts only deletions. */
+  /** Returns false if this peer's disk is full, so that it accepts only deletions. */
   readonly hasRoom?: (peer: NodeId) => boolean;
 }
 
@@ -305,7 +317,7 @@ export interface QuorumStatistics {
   readonly hinted: number;
   readonly timeouts: number;
   readonly unackedBytes: number;
-  /** Recent answers of each peer: moving average and 99th percentile, in milliseconds. */
+  /** The recent latency of each peer: moving average and 99th percentile, in milliseconds. */
   readonly latencies: Readonly<Record<NodeId, { readonly meanMs: number; readonly p99Ms: number }>>;
 }
 
@@ -327,8 +339,8 @@ export interface QuorumCoreContract {
   peerReset(peer: NodeId): void;
   persisted(token: number): void;
   /**
-   * Some keys have other replicas now: ends all requests in flight as `moved`. Replicas that knew it earlier have refused to
-   * answer, for any key.
+   * Ends all requests in flight as `moved`, because some keys have other replicas now. Replicas that learned of the change
+   * earlier have been rejecting this node's requests, for any key.
    */
   replicasChanged(): void;
   hasEffects(): boolean;

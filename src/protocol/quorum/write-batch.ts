@@ -1,6 +1,6 @@
 /**
- * The writes of one turn to one replica set, which are sent, journaled and acknowledged together. Acknowledgements are counted
- * for the batch; a write that a replica refused has its own, smaller count.
+ * The writes of one loop iteration to one replica set, which are sent, journaled and acknowledged together. Acknowledgements are
+ * counted for the batch; a write that a replica refused has its own, smaller count.
  */
 import type { MutationEncoder } from './codec.js';
 import type { KnownSet } from './peers.js';
@@ -17,13 +17,13 @@ export interface PendingWrite {
   existed: boolean;
   /** Replicas that acknowledged the batch but refused this write. */
   misses: number;
-  /** The same replicas as bits (`replica-parts.ts`), while replicas change. */
+  /** The replicas counted in `misses` as a bit mask (`replica-parts.ts`). Used while replicas change. */
   missed: number;
-  /** One of them refused it because it is too far ahead of its clock. */
+  /** Whether a replica rejected the write as too far ahead of its clock. */
   ahead: boolean;
-  /** For a write that came with its version: the newest version that a replica holds instead; 0: none does. */
+  /** For a write with a client-supplied version, the newest version that a replica holds instead, or 0 if none does. */
   newerVersion: number;
-  /** A replica has accepted it, or may have: with this version or an earlier one. */
+  /** Whether a replica has or may have accepted the write, with this version or an earlier one. */
   mayStand: boolean;
   restamped: boolean;
 }
@@ -32,35 +32,35 @@ export class WriteBatch {
   readonly known: KnownSet;
   readonly durable: boolean;
   readonly hinted: boolean;
-  /** By index; undefined once ended, or moved to a later batch with a new version. */
+  /** The writes by position. An entry is undefined once its write has ended, or has moved to a later batch with a new version. */
   readonly pending: (PendingWrite | undefined)[] = [];
   /** Number of writes in the batch that have not ended. */
   unended = 0;
-  /** Present while the batch is open. */
+  /** Set while the batch is open. */
   encoder: MutationEncoder | undefined;
-  /** Present once the batch is closed. */
+  /** Set once the batch is closed. */
   mutations: MutationBatch | undefined = undefined;
   sizeBytes = 0;
-  /** The batch includes a value. */
+  /** Whether the batch includes a value, and so needs free disk space. */
   grows = false;
   /** Replicas that have it as durably as the batch demands. */
   acknowledged = 0;
-  /** The same replicas as bits (`replica-parts.ts`), while replicas change. */
+  /** The replicas counted in `acknowledged` as a bit mask (`replica-parts.ts`). Used while replicas change. */
   taken = 0;
   /** Peers that may still acknowledge it. */
   awaitedPeers = 0;
-  /** This node's own copy counts once synced, and is not synced yet. */
+  /** Whether this node's own copy is still waiting for the sync that makes it count. */
   awaitsSync = false;
   /** Peers that did not answer: they may or may not have it. */
   lostPeers = 0;
-  /** A member will get it later as a hint. */
+  /** Whether a member will get the batch later as a hint. */
   leavesHints = false;
   /** Message ids by index of the peer in the set; 0: not sent. */
   readonly messageIds: number[] = [];
   /** When the first of its writes times out; and when peers are no longer waited for. */
   nextCheckMs = Number.POSITIVE_INFINITY;
   deadlineMs = 0;
-  /** Index in the list of closed batches; -1: not in it. */
+  /** The index in the list of closed batches, or -1 if the batch is not in it. */
   index = -1;
 
   constructor(known: KnownSet, durable: boolean, hinted: boolean, encoder: MutationEncoder) {
@@ -71,8 +71,8 @@ export class WriteBatch {
   }
 
   /**
-   * How many more members than needed have accepted a write; negative: the number of missing ones. `orMay`: also counts members
-   * that may still accept it.
+   * Returns how many more members than needed have accepted a write; a negative result is the number that are missing. With
+   * `orMay`, members that may still accept it count too.
    */
   spareOf({ write, misses, missed }: PendingWrite, orMay: boolean): number {
     const { parts } = this.known.set;

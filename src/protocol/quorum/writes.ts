@@ -2,7 +2,7 @@
  * Coordinates this node's writes (Dynamo, section 4.5): each goes to all replicas and is acknowledged when w of them have it.
  *
  * The steps of a write: it gets a version, is merged into the local store when this node is a replica, and joins the open batch
- * of its replica set. At the end of the turn the same bytes of the batch go to the journal and to every other member.
+ * of its replica set. At the end of the loop iteration the same bytes of the batch go to the journal and to every other member.
  *
  * Invariants:
  * - a write is acknowledged for one version only, and only when w replicas have accepted that version. A replica that holds a
@@ -10,7 +10,7 @@
  *   acknowledged write is not hidden by the record that it should replace, however wrong clocks are. After the acknowledgement
  *   the version no longer changes: newer records may have been written later. Where the newer version is too far ahead of this
  *   node's clock, that replica counts as one that has not accepted the write, and the others may be enough;
- * - a write that came with its version keeps it. Only its client can decide whether it may replace newer records, because only
+ * - a write with a client-supplied version keeps it. Only its client can decide whether it may replace newer records, because only
  *   the client knows whether an earlier attempt may have succeeded, and been replaced since;
  * - a durable write counts this node's copy only once the journal is synced;
  * - `unreachable`, `overloaded`, `refused` and `clock` mean that no replica has the write. As soon as one may have it, a write
@@ -32,7 +32,10 @@ import { type PendingWrite, WriteBatch } from './write-batch.js';
 
 /** Approximate size of a mutation without key and value. */
 const MUTATION_HEAD_BYTES = 24;
-/** A store refuses a version once for each bound that it has; a writer that cannot get above three gives up. */
+/**
+ * The maximum number of attempts to assign a version. A store rejects a version once for each bound that it has, and a writer
+ * that cannot get above three bounds gives up.
+ */
 const MAX_PLACINGS = 4;
 
 const FAILURES: Readonly<Record<QuorumFailure, WriteOutcome>> = {
@@ -65,7 +68,7 @@ export class Writes {
     return this.#open.length > 0;
   }
 
-  /** `token`: of the key. */
+  /** Starts a write. `token` is the hash of its key. */
   write(write: QuorumWrite, token: number): void {
     const context = this.#context;
     const set = write.replicas;
@@ -110,7 +113,10 @@ export class Writes {
     });
   }
 
-  /** Merges a write with its own version, when this node is a replica; undefined: it may be sent to the others. */
+  /**
+   * Checks a write with a client-supplied version, and merges it if this node is a replica. Returns the failure, or undefined if
+   * the write may be sent to the others.
+   */
   #refusalOf(write: QuorumWrite, version: number, token: number): WriteOutcome | undefined {
     const { clock, store, timeMs } = this.#context;
     if (!clock.observe(version, timeMs)) return FAILURES.clock;
@@ -124,7 +130,10 @@ export class Writes {
     return { ok: false, reason: 'overtaken', newerVersion: previousVersion };
   }
 
-  /** Assigns a version above `above` to a write and merges it here when this node is a replica. 0: impossible, because of `#failure`. */
+  /**
+   * Assigns a version above `above` to a write, and merges it locally if this node is a replica. Returns 0 on failure, with the
+   * reason in `#failure`.
+   */
   #place(write: QuorumWrite, above: number, token?: number): number {
     const { clock, store, timeMs } = this.#context;
     const { includesSelf } = write.replicas;
@@ -176,7 +185,7 @@ export class Writes {
     }
   }
 
-  /** Sends the writes gathered in this turn. */
+  /** Sends the writes batched in this loop iteration. */
   closeOpen(): void {
     for (const batch of this.#open) this.#close(batch);
     this.#open.length = 0;
@@ -226,7 +235,7 @@ export class Writes {
     this.#context.outbox.hint(peer.id, batch.mutations!);
   }
 
-  /** A peer has acknowledged a batch; false: there is no such batch, or no longer. */
+  /** Handles a peer's acknowledgement of a batch. Returns false if the batch is unknown or no longer awaited. */
   acknowledged(peer: ReplicaPeer, id: number, notes: readonly MutationNote[]): boolean {
     const batch = peer.writes.get(id);
     if (batch === undefined) return false;
@@ -292,7 +301,7 @@ export class Writes {
     this.#append(pending.write, version, batch.known, pending);
   }
 
-  /** Has a replica accepted this version, or may one have without this node's knowledge, or will one get it as a hint? */
+  /** Returns whether a replica has accepted this version, may have without this node knowing, or will get it as a hint. */
   #stands(batch: WriteBatch, pending: PendingWrite): boolean {
     if (batch.acknowledged - pending.misses > 0) return true;
     return batch.awaitedPeers > 0 || batch.lostPeers > 0 || batch.leavesHints;
@@ -310,7 +319,7 @@ export class Writes {
         batch.unended--;
         one.write.written({ ok: true, version: one.version, existed: one.existed });
       } else if (batch.spareOf(one, true) < 0 && (awaited === 0 || one.mayStand || batch.lostPeers > 0)) {
-        // While no replica has accepted it, the last answers show whether it certainly did not happen: the write waits for them.
+        // A write that no replica has accepted waits for the last responses, which show whether it certainly did not happen.
         pending[position] = undefined;
         batch.unended--;
         this.#end(batch, one);
@@ -319,7 +328,7 @@ export class Writes {
     }
   }
 
-  /** Too few replicas have accepted it and no more can. */
+  /** Fails a write that can no longer reach its quorum. */
   #end(batch: WriteBatch, pending: PendingWrite): void {
     const { newerVersion, write } = pending;
     if (newerVersion > 0) {
@@ -345,7 +354,7 @@ export class Writes {
       batch.unended = 0;
       if (batch.encoder === undefined) this.#dropWhenDone(batch);
     }
-    // Writes of one key in the order in which they came.
+    // Keep the writes of each key in their order of arrival.
     restarted.sort((one, other) => one.version - other.version);
     const { clock, timeMs } = this.#context;
     for (const pending of restarted) {
@@ -405,7 +414,7 @@ export class Writes {
   /** Ends writes that have timed out. */
   tick(): void {
     const { nowMs } = this.#context;
-    // Backwards: the last element replaces a removed one.
+    // Iterate backwards, because the last element takes the position of a removed one.
     for (let i = this.#closed.length - 1; i >= 0; i--) {
       const batch = this.#closed[i];
       if (batch !== undefined && batch.nextCheckMs <= nowMs) this.#expire(batch);

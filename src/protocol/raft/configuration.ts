@@ -2,15 +2,15 @@
  * Configurations: the members of a group (Raft section 6; thesis 4.3).
  *
  * Invariants of `ConfigurationHistory`:
- * - a configuration applies from its append on, committed or not, and is undone when the log is cut before it;
- * - the first one kept is the one that applies at the applied index, so `at` answers for every index that a checkpoint can have.
+ * - a configuration applies from its append on, committed or not, and is undone when the log is truncated before it;
+ * - the first one kept is the one that applies at the applied index, so `at` works for every index that a checkpoint can have.
  */
 import { invariant } from '../../base/errors.js';
 import { decodeConfiguration, isConfigurationPayload } from '../configuration-codec.js';
 import type { Configuration, ConfigurationAt, LogEntry, NodeId } from '../log-core.js';
 import type { LogView } from './log-view.js';
 
-/** A change is in progress: majorities of the old and of the new voters are needed. */
+/** Returns whether a change is in progress, so that majorities of both the old and the new voters are needed. */
 export function isJoint(configuration: Configuration): boolean {
   return configuration.outgoing.length > 0;
 }
@@ -24,19 +24,19 @@ export function membersOf({ voters, outgoing, learners }: Configuration): NodeId
 const SCAN_BYTES = 1024 * 1024;
 
 export class ConfigurationHistory {
-  /** By index; never empty. */
+  /** The known configurations in index order. Never empty. */
   #known: ConfigurationAt[];
 
   constructor(start: ConfigurationAt) {
     this.#known = [start];
   }
 
-  /** The active one: the latest in the log. */
+  /** The active configuration, which is the latest in the log. */
   get latest(): Configuration {
     return this.#known[this.#known.length - 1]!.configuration;
   }
 
-  /** Its index in the log. */
+  /** The log index of the active configuration. */
   get latestIndex(): number {
     return this.#known[this.#known.length - 1]!.index;
   }
@@ -59,7 +59,7 @@ export class ConfigurationHistory {
     return true;
   }
 
-  /** The log was cut: `first` and all later entries are gone. Returns whether another configuration applies now. */
+  /** Called when the log was truncated from `first` on. Returns whether another configuration applies now. */
   cutFrom(first: number): boolean {
     const known = this.#known;
     const before = known.length;

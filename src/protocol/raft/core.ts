@@ -42,7 +42,7 @@ import type { RaftEffects, RaftMessage } from './types.js';
 /** Without a shared pace ticks come at least this often. */
 const LONGEST_TICK_MS = 125;
 
-/** A tick that is late by less is normal. */
+/** A tick that is late by less than this does not count as a blocked event loop. */
 const LATENESS_MS = 40;
 
 /** Interval, in election time-outs, at which a member that was probably removed asks for votes again. */
@@ -164,7 +164,7 @@ export class RaftCore implements LogCore {
       case 'pre-vote-request':
         return true;
       case 'pre-vote-response':
-        // A grant is for a term that has not begun; a refusal comes from a voter that is ahead.
+        // A grant is for a term that has not begun; a rejection comes from a voter that is ahead.
         if (!message.granted) this.roles.becomeFollower(message.term, undefined);
         return true;
       case 'vote-request':
@@ -201,8 +201,8 @@ export class RaftCore implements LogCore {
       case 'vote-request':
         outbox.send(from, { kind: 'vote-response', term, granted: false });
         return false;
-      // A refused pre-vote comes in the voter's own term. An answer to a read was true when it was given, after the request. A
-      // read request is answered in the present term.
+      // A rejected pre-vote carries the voter's own term. A read index response was valid when it was sent, which was after the
+      // request. A read index request is answered in the current term.
       case 'pre-vote-request':
       case 'pre-vote-response':
       case 'read-index-request':
@@ -214,8 +214,8 @@ export class RaftCore implements LogCore {
   }
 
   /**
-   * A member that hears a leader says that this node is no longer a member. That member may itself be behind: so this node
-   * continues to ask for votes, but seldom.
+   * Handles the report, from a member that hears a leader, that this node is no longer a member. The reporter may itself be
+   * behind, so this node continues to request votes, but rarely.
    */
   #removed(): void {
     const state = this.state;
@@ -239,7 +239,7 @@ export class RaftCore implements LogCore {
     // With a pace, a node announces its next tick, which may be late; otherwise ticks are regular.
     if (state.options.pace === undefined)
       this.#noteDelay(this.#lastTickMs + Math.min(electionTimeoutMs / 2, LONGEST_TICK_MS));
-    // Only once: a loop that is always this slow must act all the same.
+    // The grace period is not renewed on consecutive stalls: an event loop that is always this slow must still act on timeouts.
     if (this.#stalled && !this.#wasStalled) this.#graceUntilMs = state.nowMs + heartbeatIntervalMs;
     this.#wasStalled = this.#stalled;
     this.#stalled = false;
@@ -257,7 +257,10 @@ export class RaftCore implements LogCore {
     }
   }
 
-  /** Does the caller's disk hang, so that nothing becomes durable? Then this node does not campaign, and hands over when it leads. */
+  /**
+   * Tells the core whether the caller's disk hangs, so that nothing becomes durable. If so, this node does not campaign, and
+   * hands over if it leads.
+   */
   setDiskHangs(hangs: boolean): void {
     this.state.diskHangs = hangs;
   }
@@ -283,7 +286,7 @@ export class RaftCore implements LogCore {
     return this.state.isContradicted;
   }
 
-  /** The beginning of the log is on the disks of a majority (`Settlement`). */
+  /** Always false, because the beginning of the log is on the disks of a majority (`Settlement`). */
   get isLogVoid(): boolean {
     return false;
   }
@@ -300,7 +303,7 @@ export class RaftCore implements LogCore {
 
   /**
    * Asks for a point at which reads are linearizable; the outcome is in `readsReady`. Works on every member. The caller chooses
-   * `id` and uses each one once. One call for each turn's batch of reads.
+   * `id` and uses each one once. Call it once for each loop iteration's batch of reads.
    */
   requestRead(id: number, nowMs: number): void {
     this.#advanceTime(nowMs);
@@ -327,14 +330,14 @@ export class RaftCore implements LogCore {
     return this.#members.change(change);
   }
 
-  /** Is this node a member of the group, as far as it knows? It may be the last to learn that it was removed. */
+  /** Whether this node is a member of the group, as far as it knows. It may be the last to learn that it was removed. */
   get isMember(): boolean {
     const { isVoter, isRemoved, leader, id, configurations } = this.state;
-    // No message tells a learner that it was removed: then it no longer hears a leader.
+    // No message tells a learner that it was removed; it just stops hearing from a leader.
     return isVoter ? !isRemoved : leader !== undefined && configurations.latest.learners.includes(id);
   }
 
-  /** Is this node a voter in the active configuration? */
+  /** Whether this node is a voter in the active configuration. */
   get isVoter(): boolean {
     return this.state.isVoter;
   }
@@ -359,13 +362,13 @@ export class RaftCore implements LogCore {
       !state.isVoter && state.role === 'follower',
       'members are reported to a member that knows its voters',
     );
-    // Entries that this log still lacks may change them again.
+    // Entries that this log still lacks may change the members again.
     state.restoreConfiguration({ index: Math.min(index, state.log.lastIndex), configuration });
-    // The other members have the state that a leader needs.
+    // Do not campaign at once: the other members have the state that a leader needs.
     state.resetElectionDeadline();
   }
 
-  /** The connection to a peer has closed, as when a process dies: so a dead leader is noticed early. */
+  /** Handles a closed connection to a peer, as when a process dies, so that a dead leader is noticed early. */
   peerConnectionLost(peer: NodeId, nowMs: number): void {
     this.#advanceTime(nowMs);
     const state = this.state;
@@ -400,7 +403,10 @@ export class RaftCore implements LogCore {
     state.appliedIndex = index;
   }
 
-  /** Leader: a peer now holds the state as of `index`; undefined: its snapshot failed and may be wanted again. */
+  /**
+   * Tells the leader that a peer now holds the state as of `index`. An undefined index means that its snapshot failed and may be
+   * requested again.
+   */
   snapshotFinished(peer: NodeId, index: number | undefined): void {
     this.#replication.snapshotFinished(peer, index);
   }
@@ -414,7 +420,7 @@ export class RaftCore implements LogCore {
 
   /**
    * The state was replaced by a snapshot as of `index`, which includes its `configuration`, and the log was treated as
-   * `planRestore` decided. Informs the leader. For a snapshot that is not newer than the state that is all.
+   * `planRestore` decided. Informs the leader, and does nothing else if the snapshot is not newer than the state.
    */
   restore(index: number, term: number, configuration: Configuration): void {
     const state = this.state;
@@ -459,7 +465,7 @@ export class RaftCore implements LogCore {
     );
   }
 
-  /** Returns the present effects. They must be carried out in the order that `LogEffects` requires. */
+  /** Returns the pending effects. They must be carried out in the order that `LogEffects` requires. */
   takeEffects(): RaftEffects {
     this.#replication.pump();
     const state = this.state;
@@ -482,7 +488,7 @@ export class RaftCore implements LogCore {
     );
   }
 
-  /** A long backlog is returned in portions; `hasEffects` shows that there is more. */
+  /** Returns a long backlog in batches; `hasEffects` shows that there is more. */
   #takeCommitted(): readonly LogEntry[] {
     const state = this.state;
     const committed = state.log.entries(

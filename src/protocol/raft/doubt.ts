@@ -13,15 +13,15 @@
  * - the log has an entry of a later term than that in which the member stopped: a leader elected without it has sent everything
  *   that is committed (terms and votes are always synced, so the term is known);
  * - or the log is itself up to date with all others;
- * - or the members that are not in doubt are no majority. Nothing is promised then. The others get a moment to answer, so that
- *   the longest log wins;
- * - or the patience ends: a member that is gone for good must not stop the group forever.
+ * - or the members that are not in doubt are not a majority. Nothing is guaranteed then. The others get a moment to respond, so
+ *   that the longest log wins;
+ * - or a timeout (`patienceMs`) expires: a member that is gone for good must not stop the group forever.
  */
 
 import type { LastEntry, NodeId, OtherLog } from '../log-core.js';
 import type { VoterSet } from './quorum.js';
 
-/** How long the others have to answer, in election time-outs, when a majority has lost power. */
+/** How long the others have to respond, in election timeouts, when a majority has lost power. */
 const MOMENT_ELECTION_TIMEOUTS = 2;
 
 export interface DoubtOptions {
@@ -54,12 +54,12 @@ export class Doubt {
       this.#untilMs = Math.min(this.#untilMs, nowMs + MOMENT_ELECTION_TIMEOUTS * electionTimeoutMs);
   }
 
-  /** `own`: the present end of the member's log. */
+  /** Returns whether the doubt has ended. `own` is the current end of this member's log. */
   isOver(own: LastEntry, nowMs: number): boolean {
     return own.term > this.#options.term || nowMs >= this.#untilMs || this.admits(own);
   }
 
-  /** Is a log with this end up to date with the logs of all others? */
+  /** Returns whether a log with this end is up to date with the logs of all other members. */
   admits(log: LastEntry): boolean {
     const { self, voters } = this.#options;
     return voters().members.every((id) => {

@@ -6,19 +6,19 @@
  *   was given after its own became durable;
  * - after a leader was heard no vote and no pre-vote is given for the shortest election time-out, unless the leader itself asked
  *   for the campaign (`force`);
- * - only voters campaign, and only their votes count, according to the candidate's configuration. Every asked member votes: a
- *   learner may have become a voter by an entry that it does not have yet.
+ * - only voters campaign, and only their votes count, according to the candidate's configuration. Every member that is asked
+ *   votes: a learner may have become a voter by an entry that it does not have yet.
  *
  * Departures from the papers, all of them about pre-votes, which are not binding:
  * - of two pre-candidates with equal logs the one with the greater id goes first; the other waits, so that they do not split the
  *   votes that follow;
  * - a member that gives a pre-vote delays its own campaign for a moment;
  * - a node whose disk hangs does not campaign: its request for votes could not leave, and its pre-vote would delay others;
- * - a member of the reserve (`LogCoreOptions.isReserve`) campaigns when another candidate lacks entries that it has, and
+ * - a reserve member (a log replica, `LogCoreOptions.isReserve`) campaigns when another candidate lacks entries that it has, and
  *   otherwise long after the others;
  * - where a leader may lack entries that another member has applied (`LogCoreOptions.mayForget`), a member without a state
  *   campaigns only when another candidate lacks entries that it has, and would keep its state under it. Until then it supports no
- *   member of the reserve either. Such a leader would make a member that is ahead drop its state, which may be the last copy;
+ *   reserve member either. Such a leader would make a member that is ahead drop its state, which may be the last copy;
  * - a pre-candidate asks again after a heartbeat or two instead of a whole election time-out: others may have noticed the
  *   leader's death a little later.
  */
@@ -31,7 +31,7 @@ import type { RaftMessage } from './types.js';
 type VoteRequest = Extract<RaftMessage, { kind: 'vote-request' | 'pre-vote-request' }>;
 type VoteResponse = Extract<RaftMessage, { kind: 'vote-response' | 'pre-vote-response' }>;
 
-/** Longer than the wait of any member for its election deadline. */
+/** How long a member counts as needed, in election timeouts. It is longer than any member waits for its election deadline. */
 const NEEDED_ELECTION_TIMEOUTS = 4;
 
 export class Election {
@@ -48,7 +48,7 @@ export class Election {
     this.#roles = roles;
   }
 
-  /** The election deadline has passed. */
+  /** Starts a campaign if the election deadline has passed and this member may lead. */
   tick(): void {
     const state = this.#state;
     if (state.selfIsQuorum && state.mayCampaign) this.campaign(false);
@@ -66,7 +66,7 @@ export class Election {
     return isStateMissing && options.mayForget === true && !isNeeded;
   }
 
-  /** For a learner, or a removed member: forgets the leader, since others may know the present one. */
+  /** Makes a learner or a removed member forget its silent leader, since others may know the current one. */
   #missLeader(): void {
     const { leader, term } = this.#state;
     if (leader !== undefined) this.#roles.becomeFollower(term, undefined);
@@ -120,19 +120,19 @@ export class Election {
     if (state.role === 'follower' && state.isVoter && state.leader === from) this.campaign(true);
   }
 
-  /** Must this request be ignored, because there is a leader? Checked before the term. */
+  /** Returns whether a vote request must be ignored because there is a leader. This is checked before the term. */
   isSticky(force: boolean): boolean {
     return !force && (this.#state.role === 'leader' || this.#state.heardLeaderLately());
   }
 
-  /** May this node vote for `from` in the present term? (figure 2, RequestVote) */
+  /** Returns whether this node may vote for `from` in the current term (figure 2, RequestVote). */
   mayVote(from: NodeId, message: VoteRequest): boolean {
     const state = this.#state;
     const free = state.votedFor === from || (state.votedFor === '' && state.leader === undefined);
     return free && state.isUpToDate(message.lastIndex, message.lastTerm);
   }
 
-  /** A vote request of the present term. */
+  /** Handles a vote request of the current term. */
   handleVoteRequest(from: NodeId, message: VoteRequest): void {
     const state = this.#state;
     const granted = !this.isSticky(message.force) && this.mayVote(from, message);
@@ -143,7 +143,7 @@ export class Election {
     } else state.outbox.send(from, { kind: 'vote-response', term: state.term, granted: false });
   }
 
-  /** A request of any term that asks whether this node would vote. */
+  /** Handles a pre-vote request of any term, which asks whether this node would vote. */
   handlePreVoteRequest(from: NodeId, message: VoteRequest): void {
     const state = this.#state;
     const granted =
@@ -167,7 +167,7 @@ export class Election {
     state.outbox.send(from, { kind: 'pre-vote-response', term: message.term, granted: true });
   }
 
-  /** Two members ask at the same time for the same term with equal logs: does this node go first? */
+  /** Returns whether this node wins the tie when two members request pre-votes for the same term with equal logs. */
   #goesFirst(from: NodeId, message: VoteRequest): boolean {
     const state = this.#state;
     if (state.role !== 'pre-candidate' || state.diskHangs) return false;
@@ -187,7 +187,7 @@ export class Election {
     } else if (state.voters.canBlock(this.#refused)) this.#lost();
   }
 
-  /** Does this answer belong to the present question, rather than to an earlier one? */
+  /** Returns whether this response belongs to the current campaign, rather than to an earlier one. */
   #answersQuestion(message: VoteResponse): boolean {
     const state = this.#state;
     if (message.kind === 'vote-response') return state.role === 'candidate' && message.term === state.term;
@@ -195,7 +195,7 @@ export class Election {
     return state.role === 'pre-candidate' && (!message.granted || message.term === state.term + 1);
   }
 
-  /** A majority refused: waits, and asks again soon if no leader appears. */
+  /** Steps back after a majority has rejected the campaign, and retries soon if no leader appears. */
   #lost(): void {
     const state = this.#state;
     const retryAtMs = state.electionDeadlineMs;

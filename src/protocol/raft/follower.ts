@@ -4,7 +4,7 @@
  * Invariants:
  * - an append is accepted only where the entry before it matches, and acknowledged only once it is durable;
  * - the commit index follows the leader's only as far as the log is verified to agree with that leader's;
- * - committed entries are never cut: a leader that contradicts one breaks leader completeness, and this replica stops. Where
+ * - committed entries are never truncated: a leader that contradicts one breaks leader completeness, and this replica stops. Where
  *   members may forget (`LogCoreOptions.mayForget`), nothing is acknowledged until the state based on these entries is removed.
  */
 import { invariant } from '../../base/errors.js';
@@ -19,7 +19,7 @@ type Heartbeat = Extract<RaftMessage, { kind: 'heartbeat' }>;
 export class Follower {
   protected readonly state: RaftState;
   readonly #roles: Roles;
-  /** The latest answered heartbeat: reads wait only for an answer to a new round. */
+  /** The latest heartbeat that was responded to. Only the response to a new read round is urgent, because reads wait for it. */
   #answered = { term: 0, readRound: 0 };
 
   constructor(state: RaftState, roles: Roles) {
@@ -27,7 +27,7 @@ export class Follower {
     this.#roles = roles;
   }
 
-  /** Handles a message that only the present term's leader sends. */
+  /** Handles a message that only the current term's leader sends. */
   protected heardFromLeader(from: NodeId): void {
     const state = this.state;
     invariant(state.role !== 'leader', 'a term has two leaders');
@@ -80,13 +80,16 @@ export class Follower {
     this.matched(from);
   }
 
-  /** The log agrees with the leader's up to `verifiedIndex`. Raft's leader itself decides what to send next. */
+  /**
+   * A hook called when the log agrees with the leader's up to `verifiedIndex`. It does nothing in Raft, where the leader decides
+   * what to send next.
+   */
   protected matched(_leader: NodeId): void {}
 
-  /** Does the leader have other entries in place of ones that are committed here? */
+  /** Returns whether the leader has other entries in place of ones that are committed here. */
   #lacksCommitted({ previousIndex, previousTerm, entries }: AppendRequest): boolean {
     const { commitIndex } = this.state;
-    // That entry has been compared, and all earlier ones are equal to its leader's.
+    // The previous entry has already matched, so all earlier ones are equal to the leader's.
     if (previousIndex > commitIndex) return false;
     if (this.#differs(previousIndex, previousTerm)) return true;
     for (const { index, term } of entries) {
@@ -96,7 +99,10 @@ export class Follower {
     return false;
   }
 
-  /** Of the entries that were dropped from the log only the last one's term is known: no earlier one had a later term. */
+  /**
+   * Returns whether the entry at `index` is known to have another term. Of the dropped entries only the last one's term is known,
+   * and no earlier one had a later term.
+   */
   #differs(index: number, term: number): boolean {
     const { log } = this.state;
     const known = log.term(index);
@@ -114,13 +120,13 @@ export class Follower {
       const term = log.term(index);
       if (term === entries[at]!.term) continue;
       if (index > commitIndex) break;
-      // -1: dropped from the log, so applied long ago.
+      // A term of -1 means that the entry was dropped from the log, and so was applied long ago.
       invariant(term === -1, 'a leader lacks a committed entry');
     }
     return at;
   }
 
-  /** The log does not agree with the leader's at the beginning of the append. */
+  /** Rejects an append whose previous entry does not match this log. */
   protected reject(from: NodeId, message: AppendRequest): void {
     const { log, outbox, term } = this.state;
     const hintIndex = log.findByTerm(message.previousIndex, message.previousTerm);

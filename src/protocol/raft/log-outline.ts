@@ -1,5 +1,6 @@
 /**
- * The known entries of a member's log in a form small enough for members to compare whole logs: the terms of the entries.
+ * A summary of a member's log that has only the terms of its known entries, and so is small enough for members to compare whole
+ * logs.
  *
  * Invariant: spans ascend and do not overlap.
  */
@@ -18,7 +19,7 @@ export interface LogOutline {
   readonly baseTerm: number;
   /** The spans after the base. Entries may be missing between them. */
   readonly spans: readonly TermSpan[];
-  /** No entry is missing after the last one. */
+  /** Whether it is certain that no entry is missing after the last one. */
   readonly isEndKnown: boolean;
   /** The newest term that the member is known to have seen. */
   readonly term: number;
@@ -43,7 +44,7 @@ export function withGapTo(log: LogOutline, index: number): LogOutline {
   return { ...log, spans };
 }
 
-/** The first entry after which none is missing. */
+/** Returns the index from which the log has no gaps. */
 export function startOf({ baseIndex, spans }: LogOutline): number {
   let start = (spans.at(-1)?.last ?? baseIndex) + 1;
   for (let i = spans.length - 1; i >= 0 && spans[i]!.last === start - 1; i--) start = spans[i]!.first;
@@ -52,7 +53,7 @@ export function startOf({ baseIndex, spans }: LogOutline): number {
 
 /**
  * Fills gaps between entries of one term: terms never decrease along a log, so all entries between them have that term too.
- * `below`: the entry before the first span.
+ * `below` is the entry before the first span.
  */
 export function bridged(spans: readonly TermSpan[], below: LastEntry): readonly TermSpan[] {
   const joined: TermSpan[] = [];

@@ -32,20 +32,20 @@ import {
 
 export interface RepairInput {
   readonly own: LogOutline;
-  /** The last entry that the member's state durably reflects. Where its state is missing: the base of its log. */
+  /** The last entry that the member's state durably reflects, or the base of its log if its state is missing. */
   readonly state: LastEntry;
   /** The logs that other members have reported. */
   readonly others: readonly LogOutline[];
-  /** All other members have answered. */
+  /** Whether all other members have responded. */
   readonly areAllHere: boolean;
   /** No member could send these entries, although some may report them; the latest requested one comes last. */
   readonly missing?: readonly LastEntry[];
-  /** An entry that only one member has may be committed. */
+  /** Whether an entry that only one member has may be committed. */
   readonly keepsAll?: boolean;
 }
 
 export type RepairPlan =
-  /** Other members must answer first. */
+  /** Other members must respond first. */
   | { readonly kind: 'waits' }
   /** No log has the entries from this one on. */
   | { readonly kind: 'lost'; readonly index: number }
@@ -54,7 +54,7 @@ export type RepairPlan =
       /** The right content of the log, without gaps. */
       readonly log: LogOutline;
       readonly isWeak: boolean;
-      /** No member has some of its entries: they must be replaced. */
+      /** Whether some entries of the log exist on no member and must be replaced. */
       readonly hasHoles: boolean;
     };
 
@@ -105,7 +105,7 @@ function mostUpToDate(logs: readonly LogOutline[]): LogOutline {
   return logs.reduce((best, log) => (isAhead(lastOf(log), lastOf(best)) ? log : best));
 }
 
-/** Entries that the state reflects may be missing. */
+/** Treats unavailable entries that the state already reflects as a gap, since they are not needed. */
 function withoutReflected(input: RepairInput): RepairInput {
   const { own, others, state, missing = [] } = input;
   const isReflected = ({ index }: LastEntry): boolean => index <= state.index;
@@ -119,7 +119,7 @@ function withoutReflected(input: RepairInput): RepairInput {
   };
 }
 
-/** No member can send some entries, and they cannot have been committed: they are given up, with all later ones. */
+/** Discards unavailable entries that cannot have been committed, together with all later ones. */
 function withoutUncommitted(input: RepairInput): RepairInput {
   const logs = [input.own, ...input.others];
   const isGivenUp = (entry: LastEntry): boolean => !mayBeCommitted(entry, logs);
@@ -134,7 +134,7 @@ function withoutUncommitted(input: RepairInput): RepairInput {
   };
 }
 
-/** Can a majority have had this entry? */
+/** Returns whether a majority may have had this entry. */
 function mayBeCommitted({ index, term }: LastEntry, logs: readonly LogOutline[]): boolean {
   const holders = logs.filter((log) => {
     if (index <= log.baseIndex) return true;
@@ -171,7 +171,7 @@ function isAhead(one: LastEntry, other: LastEntry): boolean {
   return one.term > other.term || (one.term === other.term && one.index > other.index);
 }
 
-/** Has the log lost no entry? */
+/** Returns whether the log has lost no entry. */
 export function isWhole(log: LogOutline): boolean {
   return log.isEndKnown && startOf(log) === log.baseIndex + 1;
 }
@@ -287,6 +287,6 @@ function trimmed(known: LogOutline, state: LastEntry): LogOutline {
   const term = termAt(known, start) ?? 0;
   const earlier = known.spans.findLast(({ last }) => last < start)?.term ?? Math.max(known.baseTerm, 1);
   // The base is the entry before the first known one, if its neighbours have the same term. Otherwise its term is unknown, and
-  // the first known entry is given up to be the base.
+  // the first known entry becomes the base instead.
   return behind(known, earlier === term ? start - 1 : start, term);
 }

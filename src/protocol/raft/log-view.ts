@@ -70,7 +70,7 @@ export class LogView {
     return joined;
   }
 
-  /** All followers that are up to date get the same part of the tail: it is sliced once. */
+  /** Returns a slice of the tail. It is cached, because all followers that are up to date get the same one. */
   #tailSlice(from: number, to: number, maxBytes: number): readonly LogEntry[] {
     if (this.#sliceFirst === from && this.#sliceEnd === to && this.#sliceLimitBytes === maxBytes)
       return this.#slice;

@@ -22,7 +22,7 @@ export class Members {
   readonly #state: RaftState;
   readonly #roles: Roles;
   readonly #transfer: Transfer;
-  /** Index of the joint configuration in which handing over was tried: this is done only once. */
+  /** The index of the joint configuration in which a leadership transfer was attempted. It is attempted only once. */
   #triedToLeaveAt = 0;
   readonly #keepsUp = (id: NodeId): boolean => {
     if (id === this.#state.id) return true;
@@ -65,8 +65,8 @@ export class Members {
   }
 
   /**
-   * Has another node left the group, as far as this member knows? It no longer gets entries, not even the one that removes it,
-   * and would ask for votes forever.
+   * Returns whether another node has left the group, as far as this member knows. Such a node gets no more entries, not even the
+   * one that removes it, and would request votes forever.
    */
   hasRemoved(id: NodeId): boolean {
     const { peers, settledIndex, configurations, isVoter } = this.#state;
@@ -84,7 +84,7 @@ export class Members {
       state.appendConfiguration({ ...latest, outgoing: NO_MEMBERS.outgoing });
   }
 
-  /** Is the active configuration committed, as far as this leader can know? */
+  /** Returns whether the active configuration is committed, as far as this leader can know. */
   isCommitted(): boolean {
     const { settledIndex, termStartIndex, configurations } = this.#state;
     return settledIndex >= configurations.latestIndex && settledIndex >= termStartIndex;

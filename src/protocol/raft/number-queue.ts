@@ -13,12 +13,12 @@ export class NumberQueue {
     this.#items.push(value);
   }
 
-  /** The oldest; undefined when empty. */
+  /** Returns the oldest number, or undefined if the queue is empty. */
   peek(): number | undefined {
     return this.#items[this.#head];
   }
 
-  /** Takes the oldest; undefined when empty. */
+  /** Removes and returns the oldest number, or undefined if the queue is empty. */
   shift(): number | undefined {
     if (this.#head === this.#items.length) return undefined;
     const value = this.#items[this.#head++];

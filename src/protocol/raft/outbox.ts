@@ -1,4 +1,7 @@
-/** Gathers effects between two `takeEffects`. Empty parts are shared constants, so that an idle turn allocates nothing. */
+/**
+ * Collects effects between two calls of `takeEffects`. Empty parts are shared constants, so that an idle loop iteration allocates
+ * nothing.
+ */
 
 import type { HardState, LogEntry, NodeId, ReadReady } from '../log-core.js';
 import type { OutgoingRaftMessage, RaftEffects, RaftMessage } from './types.js';
@@ -22,7 +25,7 @@ const NOTHING: RaftEffects = {
 
 export class Outbox {
   #messages: OutgoingRaftMessage[] = [];
-  /** Messages that leave with others, or with the next heartbeats. */
+  /** Non-urgent messages, which are sent along with others or with the next heartbeats. */
   #patient: OutgoingRaftMessage[] = [];
   #afterPersist: OutgoingRaftMessage[] = [];
   #reads: ReadReady[] = [];
@@ -37,12 +40,12 @@ export class Outbox {
     );
   }
 
-  /** A message that promises nothing which is not durable yet. */
+  /** Sends a message that does not depend on anything becoming durable first. */
   send(to: NodeId, message: RaftMessage): void {
     this.#messages.push({ to, message });
   }
 
-  /** A message that is not urgent. */
+  /** Queues a message that is not urgent. */
   sendWithNext(to: NodeId, message: RaftMessage): void {
     this.#patient.push({ to, message });
   }
@@ -54,7 +57,7 @@ export class Outbox {
     this.#patient = [];
   }
 
-  /** A promise: it leaves only when everything handed out with it is durable. */
+  /** Sends a message that promises durability. It leaves only once everything handed out with it is durable. */
   sendAfterPersist(to: NodeId, message: RaftMessage): void {
     this.#afterPersist.push({ to, message });
   }

@@ -1,7 +1,7 @@
 /**
- * How long a member tolerates the silence of others. A healthy member is heard at every heartbeat, apart from delays by event
- * loops, disks and networks. A member that has measured these delays need not wait much longer: so a hanging leader is noticed
- * soon in a quiet cluster, and under high load a busy one is not mistaken for dead.
+ * The adaptive timeout after which a silent member counts as failed. A healthy member is heard at every heartbeat, apart from
+ * delays by event loops, disks and networks. A member that has measured these delays need not wait much longer: so a hanging
+ * leader is noticed soon in a quiet cluster, and under high load a busy one is not mistaken for dead.
  */
 import { REST_FACTOR } from '../heartbeat-pace.js';
 import { RecentMaximum } from '../time/recent-maximum.js';
@@ -32,7 +32,7 @@ export class Patience {
     return this.#limitMs;
   }
 
-  /** A silence has ended, so the member is healthy and was only late. */
+  /** Adapts the timeout to a silence that has ended, which shows that the member is healthy and was only late. */
   ended(silenceMs: number, nowMs: number): void {
     const { leastMs, mostMs, heartbeatIntervalMs } = this.#options;
     // The member was away, not just late.

@@ -17,11 +17,11 @@ export class Progress {
   readonly id: NodeId;
   voter: boolean;
   mode: ProgressMode = 'probe';
-  /** Highest index known to be durable there and equal to this log. */
+  /** The highest index up to which the member's log is known to be durable and equal to this one. */
   matchIndex = 0;
   /** Next index to send. */
   nextIndex: number;
-  /** Probe mode: an append is in flight. */
+  /** In probe mode, whether an append is in flight. */
   probeSent = false;
   /** When to send an empty append to find out whether earlier ones have been lost. */
   retryAtMs = 0;
@@ -36,7 +36,7 @@ export class Progress {
   snapshotRetryAtMs = Number.NEGATIVE_INFINITY;
   /** Last index of each append in flight. */
   readonly #inflight = new NumberQueue();
-  /** Payload of each append, and of all. */
+  /** The payload size of each append in flight, and their total. */
   readonly #inflightSizes = new NumberQueue();
   #inflightBytes = 0;
 
@@ -52,12 +52,12 @@ export class Progress {
     return this.#inflight.size;
   }
 
-  /** A message was sent and not answered yet. */
+  /** Whether an append was sent and is still awaiting its response. */
   get awaitsAnswer(): boolean {
     return this.mode === 'probe' ? this.probeSent : this.#inflight.size > 0;
   }
 
-  /** May another append with entries be sent now? One of any size may when nothing is in flight. */
+  /** Returns whether another append with entries may be sent now. If nothing is in flight, one of any size may be sent. */
   canSend(maxInflightAppends: number, maxInflightBytes: number): boolean {
     if (this.mode === 'replicate')
       return this.#inflight.size < maxInflightAppends && this.#inflightBytes < maxInflightBytes;
@@ -74,7 +74,7 @@ export class Progress {
     } else this.probeSent = true;
   }
 
-  /** The member holds this log up to `index`. False when that was already known. */
+  /** Records that the member holds this log up to `index`. Returns false if that was already known. */
   acknowledge(index: number): boolean {
     const news = index > this.matchIndex;
     if (news) this.matchIndex = index;
@@ -92,13 +92,19 @@ export class Progress {
     return news;
   }
 
-  /** Does a refusal of `previousIndex` bring new information, or does it answer an append that has been corrected since? */
+  /**
+   * Returns whether a rejection of `previousIndex` is new information, rather than the response to an append that has since been
+   * corrected.
+   */
   isGenuineRejection(previousIndex: number): boolean {
     if (this.mode === 'replicate') return previousIndex > this.matchIndex && previousIndex < this.nextIndex;
     return this.mode === 'probe' && previousIndex === this.nextIndex - 1;
   }
 
-  /** The member refuses entries that it had acknowledged: it did so before they were on its disk, and has lost power. */
+  /**
+   * Resets the progress of a member that rejects entries which it had acknowledged: it acknowledged them before they were on
+   * disk, and then lost power.
+   */
   forgot(): void {
     this.matchIndex = 0;
     this.sentCommitIndex = 0;

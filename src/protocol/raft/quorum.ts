@@ -14,7 +14,7 @@ export class VoterSet {
   /** Empty unless two majorities are needed. */
   readonly #outgoing: readonly NodeId[];
   readonly #values: number[];
-  /** This member decides alone, whatever the others say. */
+  /** If set, this member alone counts as a majority. */
   readonly #decider: NodeId | undefined;
 
   constructor(voters: readonly NodeId[], outgoing: readonly NodeId[] = [], decider?: NodeId) {
@@ -37,7 +37,10 @@ export class VoterSet {
     return this.#outgoing.length === 0 || isMajority(this.#outgoing, predicate);
   }
 
-  /** True when the members that do not satisfy the predicate are no majority. */
+  /**
+   * Returns whether a majority of the old or of the new voters satisfies the predicate, so that the remaining members cannot form
+   * a quorum.
+   */
   canBlock(predicate: (id: NodeId) => boolean): boolean {
     return isMajority(this.#voters, predicate) || isMajority(this.#outgoing, predicate);
   }

@@ -1,7 +1,7 @@
 /**
  * Linearizable reads without a log entry (thesis 6.4): read index, batched in heartbeat rounds, and leases (6.4.1).
  *
- * A read notes the commit index. It is released once this node has proved that it still led after the read came in:
+ * A read records the commit index. It is released once this node has proved that it still led after the read came in:
  * - a majority acknowledged a heartbeat round that was opened after it, or
  * - an entry that was proposed after it is held by a majority, which proves the same, or
  * - the lease holds (only with `leaseReads`), or this node alone is a majority.
@@ -26,7 +26,7 @@ const LEASE_KEPT_MS = 10_000;
 
 interface PendingRead {
   readonly id: number;
-  /** The member that asked; undefined: this node. */
+  /** The member that requested the read, or undefined for this node. */
   readonly from: NodeId | undefined;
   readonly index: number;
   /** Last index when the read came in: an entry with a later index was proposed after it. */
@@ -66,7 +66,7 @@ export class LeaderReads {
     return this.#queue.length;
   }
 
-  /** Should a round be opened now? */
+  /** Whether a round should be opened now. */
   get wantsRound(): boolean {
     return this.#assigned < this.#queue.length && this.#confirmedRound === this.#round;
   }
@@ -116,7 +116,7 @@ export class LeaderReads {
     this.release();
   }
 
-  /** Has leadership been confirmed since the read came in? */
+  /** Returns whether leadership has been confirmed since the read arrived. */
   isConfirmed(read: { readonly round: number | undefined; readonly lastIndex: number }): boolean {
     if (this.#state.selfIsQuorum || read.lastIndex < this.#state.settledIndex) return true;
     return read.round !== undefined && read.round <= this.#confirmedRound;
@@ -139,7 +139,10 @@ export class LeaderReads {
     return this.#state.nowMs < this.#leaseUntilMs && !this.hasSlept();
   }
 
-  /** Was the machine suspended since the lease began, while others kept running? */
+  /**
+   * Returns whether the lease has expired by the wall clock, which also runs while this machine is suspended and the others keep
+   * running.
+   */
   hasSlept(): boolean {
     return this.#wallMs() >= this.#leaseUntilWallMs;
   }
@@ -148,13 +151,16 @@ export class LeaderReads {
     return this.#state.options.wallMs?.() ?? this.#state.nowMs;
   }
 
-  /** The lease is not maintained when there are no reads. */
+  /** Whether the lease should be renewed, which it is only while there are recent reads. */
   get wantsLease(): boolean {
     const { options, nowMs } = this.#state;
     return options.leaseReads && nowMs - this.#lastReadMs < LEASE_KEPT_MS;
   }
 
-  /** A transfer allows another node to campaign in spite of the lease, whenever the request arrives: so there is no lease in this term. */
+  /**
+   * Gives up the lease for the rest of this term, because a transfer lets another node campaign despite the lease, whenever the
+   * request arrives.
+   */
   forfeitLease(): void {
     this.#leaseForfeited = true;
   }
@@ -174,7 +180,10 @@ export class LeaderReads {
     for (const read of refused) this.#answer(read.id, read.from, -1);
   }
 
-  /** An entry of this leader's term is committed, so its commit index covers everything that was ever committed. */
+  /**
+   * Returns whether an entry of this leader's term is committed, so that its commit index covers everything that was ever
+   * committed.
+   */
   #knowsCommitted(): boolean {
     return this.#state.commitIndex >= this.#state.termStartIndex;
   }
@@ -197,8 +206,8 @@ interface ForwardedRead {
 /**
  * The follower's side: reads forwarded to the leader.
  *
- * Request ids start at a random number, so that an answer to a read from before a restart, which may be too old, is never
- * mistaken for an answer to a present read.
+ * Request ids start at a random number, so that a response to a read from before a restart, which may be too old, is never
+ * mistaken for a response to a current read.
  */
 export class ForwardedReads {
   readonly #state: RaftState;
@@ -233,7 +242,7 @@ export class ForwardedReads {
     this.#state.outbox.readReady(read.id, index);
   }
 
-  /** Refuses the reads whose answer is overdue, because it may have been lost. */
+  /** Rejects the reads whose response is overdue, because it may have been lost. */
   expire(): void {
     for (const [wireId, read] of this.#pending) {
       if (read.expiresAtMs > this.#state.nowMs) return;
@@ -242,7 +251,7 @@ export class ForwardedReads {
     }
   }
 
-  /** The leader is gone, and will not answer. */
+  /** Rejects all forwarded reads, because the leader is gone and will not respond. */
   refuseAll(): void {
     for (const read of this.#pending.values()) this.#state.outbox.readReady(read.id, -1);
     this.#pending.clear();

@@ -6,9 +6,9 @@
  * - the leader counts itself only up to the end of its own durable log (`persistedIndex`), though followers get entries at once;
  * - a heartbeat never has a commit index above the entries that its receiver is known to hold.
  *
- * Departures: a leader steps down when it receives nothing from a majority's nodes, whatever the content. Appends of one turn are
- * gathered and sent when effects are taken. Lost messages are found by time: when an answer is overdue by a heartbeat, an empty
- * append asks for the follower's progress, and its refusal says where to continue.
+ * Departures: a leader steps down when it receives nothing from a majority's nodes, whatever the content. Appends of one loop
+ * iteration are batched and sent when effects are taken. Lost messages are detected by a timeout: when a response is overdue by a
+ * heartbeat, an empty append asks for the follower's progress, and its rejection says where to continue.
  */
 import { invariant } from '../../base/errors.js';
 import { HeartbeatPace } from '../heartbeat-pace.js';
@@ -77,8 +77,9 @@ export class Replication {
   }
 
   /**
-   * May followers hear of this term? Where others voted, the vote requests waited for the disk. A leader that elected itself has
-   * to wait for its first entry: otherwise it could die and lead the same term again with other entries.
+   * Returns whether followers may hear of this term. If others voted, the vote requests have already waited for the disk. A
+   * leader that elected itself must wait until its first entry is durable, or it could crash and lead the same term again with
+   * other entries.
    */
   #termIsDurable(): boolean {
     const state = this.state;
@@ -104,7 +105,7 @@ export class Replication {
       for (const { payload } of entries) payloadBytes += payload.length;
       progress.sent(next - 1 + entries.length, payloadBytes);
       if (payloadBytes > options.maxAppendBytes) {
-        // Large batches may have to be read from the disk, so the other followers get their turn before the next one.
+        // Large batches may have to be read from disk, so the other followers are served before the next one.
         this.state.sendPending = true;
         return;
       }
@@ -133,7 +134,7 @@ export class Replication {
     });
   }
 
-  /** Raft's leader sends entries without a request. */
+  /** Does nothing, because Raft's leader sends entries without a request. */
   handleFetch(_from: NodeId, _message: Fetch): void {}
 
   /** Asks for the follower's progress: earlier messages may have been lost. */
@@ -146,7 +147,10 @@ export class Replication {
     else this.sendAppend(progress, previousIndex, previousTerm, NO_ENTRIES);
   }
 
-  /** The log no longer has the entries that the follower needs. A silent follower would not accept a snapshot either. */
+  /**
+   * Requests a snapshot for a follower that needs entries which the log no longer has. This is postponed for a silent follower,
+   * which would not accept it.
+   */
   protected wantSnapshot(progress: Progress): void {
     const state = this.state;
     if (state.nowMs < progress.snapshotRetryAtMs || !state.isActive(progress)) {
@@ -186,7 +190,7 @@ export class Replication {
     else if (progress.isGenuineRejection(message.index)) {
       const next = state.log.findByTerm(message.hintIndex, message.hintTerm) + 1;
       if (message.index <= progress.matchIndex) progress.forgot();
-      // Never tries the refused place again.
+      // Never probe the rejected index again.
       progress.becomeProbe(Math.min(next, message.index));
       state.sendPending = true;
     }
@@ -216,12 +220,15 @@ export class Replication {
     this.reads.roundAcknowledged();
   }
 
-  /** May an index that a majority holds be committed? Only in the leader's own term (section 5.4.2, figure 8). */
+  /**
+   * Returns whether an index that a majority holds may be committed, which requires an entry of the leader's own term (section
+   * 5.4.2, figure 8).
+   */
   mayCommit(index: number): boolean {
     return this.state.log.term(index) === this.state.term;
   }
 
-  /** A match index has grown, or this node's disk has caught up. */
+  /** Advances the commit index after a match index has grown or this node's disk has caught up. */
   advanceCommit(): void {
     const state = this.state;
     if (state.role !== 'leader') return;
@@ -242,7 +249,7 @@ export class Replication {
     this.advanceCommit();
   }
 
-  /** Has a majority been heard from within an election time-out? (check-quorum, thesis 6.2) */
+  /** Returns whether a majority has been heard from within an election timeout (check-quorum, thesis 6.2). */
   hearsQuorum(): boolean {
     return this.state.voters.hasMajority(this.#isHeard);
   }
@@ -268,21 +275,23 @@ export class Replication {
   #tickPeer(progress: Progress, beat: boolean): void {
     const state = this.state;
     const { heartbeatIntervalMs, pace } = state.options;
-    // A follower that is quiet now would be so for two intervals by the next shared heartbeat.
+    // With shared heartbeats the threshold is halved, since a follower that is skipped now would be quiet for up to two intervals
+    // by the next one.
     const intervalMs = pace === undefined ? heartbeatIntervalMs : heartbeatIntervalMs / 2;
     if (progress.mode === 'replicate' && !state.isActive(progress)) this.#suspect(progress);
     if (progress.awaitsAnswer && state.nowMs >= progress.retryAtMs) this.askAgain(progress);
     const isQuiet =
       state.nowMs - progress.lastSentMs >= intervalMs || state.nowMs - progress.lastHeardMs >= intervalMs;
-    // A silent follower gets heartbeats even while appends are sent to it: it answers those only after its disk.
+    // A silent follower gets heartbeats even while appends are sent to it, because it responds to appends only after its disk has
+    // synced.
     if (beat && isQuiet && progress.lastHeartbeatMs !== state.nowMs) this.sendHeartbeat(progress);
     else if (Math.min(progress.matchIndex, state.settledIndex) > progress.sentCommitIndex)
       this.sendHeartbeat(progress);
   }
 
-  /** Messages in flight to this peer are probably lost: asks before sending more. */
+  /** Switches to probing a peer whose messages in flight are probably lost. */
   #suspect(progress: Progress): void {
-    // While it is probed the match index is not known yet: beginning with the first entry would request a snapshot.
+    // In probe mode the match index is not known yet, and restarting from the first entry would trigger a snapshot.
     progress.becomeProbe(progress.mode === 'replicate' ? progress.matchIndex + 1 : progress.nextIndex);
     progress.probeSent = true;
     progress.retryAtMs = this.state.nowMs + this.state.options.heartbeatIntervalMs;

@@ -45,7 +45,7 @@ export class Roles {
     state.role = to;
   }
 
-  /** Becomes a follower in `term`, which may be newer than the present one; `leader` undefined: not known yet. */
+  /** Becomes a follower in `term`, which may be newer than the current one. `leader` is undefined if it is not known yet. */
   becomeFollower(term: number, leader: NodeId | undefined): void {
     const state = this.#state;
     const before = state.role;
@@ -60,7 +60,7 @@ export class Roles {
     if (before !== 'follower') state.resetElectionDeadline();
   }
 
-  /** Asks whether it would be elected, without a new term. */
+  /** Starts a pre-vote, which tests whether this node would be elected without opening a new term. */
   becomePreCandidate(): void {
     this.#pass('pre-candidate');
     this.#state.leader = undefined;

@@ -3,7 +3,7 @@
  *
  * Invariants, asserted here because every part goes through here:
  * - the term and the commit index never go back; a vote is given once per term;
- * - no committed entry is ever cut off or replaced;
+ * - no committed entry is ever truncated or replaced;
  * - one leader per term, as far as this node sees;
  * - applied <= handed out <= commit <= last index, and handed out <= durable here: a state on disk is never ahead of its log.
  */
@@ -23,10 +23,13 @@ import { UncommittedBytes } from './uncommitted.js';
 /** After the leader's connection broke, followers campaign within this span, at different times, so that one is first. */
 const HASTE_MIN_MS = 5;
 const HASTE_SPAN_MS = 35;
-/** Silence, in election time-outs, before a member of the reserve campaigns that is not known to be needed. */
+/** The silence, in election timeouts, after which a reserve member campaigns even though it is not known to be needed. */
 const RESERVE_ELECTION_TIMEOUTS = 3;
 
-/** A delayed answer is one or two heartbeat intervals older than others. */
+/**
+ * The minimum election timeout, in heartbeat intervals, for delaying responses. A delayed response is one or two intervals older
+ * than others.
+ */
 const LATER_ANSWER_INTERVALS = 6;
 
 export class RaftState {
@@ -41,21 +44,21 @@ export class RaftState {
   selfIsQuorum!: boolean;
   /** All other members. */
   peers!: ReadonlySet<NodeId>;
-  /** Another member has said that this node is no longer one, and it has not heard from a leader since. */
+  /** Whether another member has reported that this node was removed, and no leader has been heard from since. */
   isRemoved = false;
   /** The configuration has changed since the last effects. */
   configurationChanged = false;
   readonly log: LogView;
   readonly outbox = new Outbox();
-  /** Tolerance for a leader's silence. */
+  /** A follower's adaptive timeout for the leader's silence. */
   readonly patience: Patience;
-  /** A leader's tolerance for the silence of the others. */
+  /** A leader's adaptive timeout for the silence of the others. */
   readonly patienceAsLeader: Patience;
 
   role: Role = 'follower';
   leader: NodeId | undefined = undefined;
   nowMs: number;
-  /** The caller's disk hangs: no promise of this node can leave. */
+  /** Whether the caller's disk hangs, so that this node can send no votes or acknowledgements. */
   diskHangs = false;
   /** The caller has lost its state, or is receiving another one. */
   isStateMissing = false;
@@ -63,9 +66,9 @@ export class RaftState {
   isContradicted = false;
   /** When a voter without a leader campaigns. */
   electionDeadlineMs = 0;
-  /** When a leader of the present or an earlier term was last heard: the basis of leader stickiness. */
+  /** When a leader of the current or an earlier term was last heard from. Leader stickiness is based on it. */
   lastLeaderContactMs: number;
-  /** Highest index at which this log is known to agree with the present term's leader. */
+  /** The highest index up to which this log is known to agree with the current term's leader. */
   verifiedIndex: number;
   /** This log is durable up to here. */
   persistedIndex: number;
@@ -112,7 +115,7 @@ export class RaftState {
       'the recovered state is outside of the recovered log',
     );
     // A log that was started after a snapshot may be ahead of the term on disk. No vote was given in that term: it would have
-    // become durable before it left.
+    // become durable before it was sent.
     if (this.log.lastTerm > this.#term) this.advanceTerm(this.log.lastTerm);
     if (options.doubtPatienceMs !== undefined)
       this.#doubt = new Doubt({
@@ -123,7 +126,7 @@ export class RaftState {
         electionTimeoutMs: options.electionTimeoutMs,
         nowMs: options.nowMs,
       });
-    // A lease depends on promises that a restart forgets: the node stays silent for as long as one could have been made.
+    // A lease depends on promises that a restart forgets, so the node does not vote for as long as such a promise could still hold.
     this.lastLeaderContactMs = options.leaseReads ? options.nowMs : Number.NEGATIVE_INFINITY;
     this.resetElectionDeadline();
     if (options.firstElectionWaitMs !== undefined)
@@ -142,19 +145,19 @@ export class RaftState {
     return this.#commitIndex;
   }
 
-  /** Present while this member may hold less than it has acknowledged. */
+  /** Set while this member may hold less than it has acknowledged. */
   get doubt(): Doubt | undefined {
     const { lastTerm, lastIndex } = this.log;
     if (this.#doubt?.isOver({ term: lastTerm, index: lastIndex }, this.nowMs)) this.#doubt = undefined;
     return this.#doubt;
   }
 
-  /** Can this member lead, considering its disk, its log and its state? */
+  /** Whether this member can lead, considering its disk, its log and its state. */
   get isFitToLead(): boolean {
     return !this.diskHangs && !this.isContradicted && this.doubt === undefined;
   }
 
-  /** Up to here this log is known to equal the present leader's. Committed entries agree with every later leader. */
+  /** The index up to which this log is known to equal the current leader's. Committed entries agree with every later leader. */
   get agreedIndex(): number {
     return this.options.mayForget === true
       ? Math.min(this.#commitIndex, this.verifiedIndex)
@@ -174,7 +177,7 @@ export class RaftState {
     return this.#commitIndex;
   }
 
-  /** Do the members that satisfy the predicate make this one the leader? */
+  /** Returns whether the members that satisfy the predicate are enough to elect this one. */
   isElectedBy(predicate: (id: NodeId) => boolean): boolean {
     return this.voters.hasMajority(predicate);
   }
@@ -205,7 +208,7 @@ export class RaftState {
     this.#hardStateDirty = true;
   }
 
-  /** Notes the leader of the present term. */
+  /** Records the leader of the current term. */
   recognizeLeader(leader: NodeId): void {
     invariant(this.#termLeader === undefined || this.#termLeader === leader, 'a term has two leaders');
     this.#termLeader = leader;
@@ -219,7 +222,10 @@ export class RaftState {
     this.#commitIndex = index;
   }
 
-  /** The state based on the committed entries is gone: they count as committed once a leader says so again. */
+  /**
+   * Resets the commit index after the state based on the committed entries was removed. They count as committed again once a
+   * leader says so.
+   */
   forgetState(): void {
     invariant(
       this.role !== 'leader' && this.isContradicted,
@@ -286,7 +292,7 @@ export class RaftState {
     if (this.role === 'leader') this.followPeers();
   }
 
-  /** Leader: keeps a progress for each other member, and for no other node. */
+  /** On the leader, makes sure that there is a `Progress` for each other member, and for no other node. */
   followPeers(): void {
     for (const id of this.progress.keys()) if (!this.peers.has(id)) this.progress.delete(id);
     for (const id of this.peers) {
@@ -298,8 +304,8 @@ export class RaftState {
   }
 
   /**
-   * Voters campaign. So does one that a configuration removed which is not committed yet: the others may lack that configuration,
-   * and need this log, the longest, to continue (thesis 4.2.2).
+   * Whether this node may campaign. Voters may, and so may one that was removed by a configuration that is not committed yet: the
+   * others may lack that configuration, and need this log, the longest, to continue (thesis 4.2.2).
    */
   get mayCampaign(): boolean {
     const { settledIndex } = this;
@@ -308,12 +314,15 @@ export class RaftState {
     return voters.includes(this.id) || outgoing.includes(this.id);
   }
 
-  /** May this member lead? A member that is about to leave may not. */
+  /** Returns whether the member may lead. A member that is about to leave may not. */
   mayLead(id: NodeId): boolean {
     return this.configurations.latest.voters.includes(id);
   }
 
-  /** Does this node's log end at or before one that ends with (lastIndex, lastTerm)? (section 5.4.1) In doubt: every member's. */
+  /**
+   * Returns whether a log that ends with (lastIndex, lastTerm) is at least as up to date as this node's (section 5.4.1). While
+   * this node is in doubt, it must be as up to date as every member's.
+   */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
     if (this.doubt?.admits({ term: lastTerm, index: lastIndex }) === false) return false;
     const ownTerm = this.log.lastTerm;
@@ -325,19 +334,22 @@ export class RaftState {
     return false;
   }
 
-  /** Does the member lead only when no other member can? */
+  /** Returns whether the member leads only when no other member can. */
   isReserve(id: NodeId): boolean {
     return this.options.isReserve?.(id) ?? false;
   }
 
-  /** A member of the reserve waits until all others have tried. */
+  /** Picks a new random election deadline. A reserve member waits until all others have tried. */
   resetElectionDeadline(): void {
     const timeoutMs = this.options.electionTimeoutMs;
     const shortestMs = this.isReserve(this.id) ? RESERVE_ELECTION_TIMEOUTS * timeoutMs : timeoutMs;
     this.electionDeadlineMs = this.nowMs + shortestMs + this.options.random() * timeoutMs;
   }
 
-  /** Another voter campaigns but lacks entries that this log has: only a leader with these entries can send them. */
+  /**
+   * Makes a reserve member campaign soon, because a candidate lacks entries of this log, and only a leader that has them can send
+   * them.
+   */
   isNeeded(): void {
     if (this.role !== 'follower' || !this.isReserve(this.id)) return;
     this.electionDeadlineMs = Math.min(this.electionDeadlineMs, this.nowMs + HASTE_MIN_MS);
@@ -363,24 +375,24 @@ export class RaftState {
     return Math.min(HASTE_MIN_MS + this.options.random() * HASTE_SPAN_MS, this.options.electionTimeoutMs / 2);
   }
 
-  /** Is the leader's silence still within the tolerance? */
+  /** Returns whether the leader was heard from within the timeout. */
   heardLeaderLately(): boolean {
     return this.nowMs - this.lastLeaderContactMs < this.patience.limitMs;
   }
 
-  /** May answers from here wait for the next heartbeats without the leader noticing a silence? */
+  /** Whether this node's responses may wait for the next heartbeats without the leader noticing a silence. */
   get mayAnswerLater(): boolean {
     const { pace, electionTimeoutMs, heartbeatIntervalMs } = this.options;
     return pace !== undefined && electionTimeoutMs >= LATER_ANSWER_INTERVALS * heartbeatIntervalMs;
   }
 
-  /** After hearing a leader a member votes for no other one for this time. */
+  /** How long a member votes for no other one after hearing from a leader. */
   get promisedMs(): number {
     const { leaderSilenceMs, electionTimeoutMs } = this.options;
     return Math.min(leaderSilenceMs ?? electionTimeoutMs, electionTimeoutMs);
   }
 
-  /** Leader: a message of a member has arrived. */
+  /** On the leader, records that a message from a member has arrived. */
   heard(progress: Progress): void {
     this.patienceAsLeader.ended(this.nowMs - progress.lastHeardMs, this.nowMs);
     progress.lastHeardMs = this.nowMs;

@@ -18,7 +18,10 @@ export class Transfer {
   #target: NodeId | undefined = undefined;
   #deadlineMs = 0;
   #resendAtMs = Number.NEGATIVE_INFINITY;
-  /** During an attempt no proposal is accepted: waiting ones get their turn before the next attempt. */
+  /**
+   * The earliest time for the next handover because of a hanging disk. An attempt blocks proposals, so waiting ones are let
+   * through between attempts.
+   */
   #standsAsideAtMs = Number.NEGATIVE_INFINITY;
   readonly #keepsUp = (id: NodeId): boolean => {
     const { progress, log, persistedIndex } = this.#state;
@@ -37,8 +40,8 @@ export class Transfer {
   }
 
   /**
-   * False when it is impossible: this node is not the leader, the target is not another voter that stays, it is unreachable, or a
-   * transfer is in progress.
+   * Starts a transfer. Returns false if this node is not the leader, the target is not another voter that stays in the group, the
+   * target is unreachable, or another transfer is in progress.
    */
   start(to: NodeId): boolean {
     const state = this.#state;
@@ -83,7 +86,7 @@ export class Transfer {
     if (heirs.length === 0) return;
     const longest = Math.max(...heirs.map((id) => progress.get(id)!.matchIndex));
     const best = heirs.filter((id) => progress.get(id)!.matchIndex === longest);
-    // Any of several equal ones: in a quiet group nothing shows whose disk works.
+    // Pick at random among equals: in a quiet group nothing shows whose disk works.
     this.start(best[Math.floor(options.random() * best.length)]!);
   }
 

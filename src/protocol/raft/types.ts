@@ -55,7 +55,7 @@ export type RaftMessage =
       /** Term of the previous entry. */
       readonly previousTerm: number;
     }
-  /** The answer to a node that asks for votes and is no longer a member. */
+  /** The response to a node that requests votes but is no longer a member. */
   | { readonly kind: 'removed'; readonly term: number };
 
 export type OutgoingRaftMessage = OutgoingMessage<RaftMessage>;

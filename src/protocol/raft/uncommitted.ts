@@ -9,7 +9,7 @@ export class UncommittedBytes {
     return this.#totalBytes;
   }
 
-  /** Is there room? One proposal is always accepted, however large. */
+  /** Returns whether a proposal fits within the limit. A single proposal is always accepted, however large. */
   admits(sizeBytes: number, maxBytes: number): boolean {
     return this.#totalBytes === 0 || this.#totalBytes + sizeBytes <= maxBytes;
   }

@@ -18,7 +18,7 @@ import type { MemberLoad, MemberUpdate, SwimMessage } from './types.js';
 
 const member = checked(text, (id) => id !== '', 'a member has no name');
 const figure = checked(varint, (value) => value <= MAX_FIGURE, 'a figure of a digest is too great');
-/** Of a member or of a digest; the member must be able to go beyond it. */
+/** The incarnation of a member, or the version of a digest. It is bounded so that the member can still exceed it. */
 const incarnation = checked(varint, (value) => value <= MAX_INCARNATION, 'an incarnation is too great');
 const hundredths = mapped(
   figure,

@@ -1,20 +1,20 @@
 /**
  * The membership core of one node: no I/O, no clock, no timers. `types.ts` has the caller's duties.
  *
- * Source: SWIM (DSN 2002) and Lifeguard (2018). This file handles calls, applies news, and returns effects. The parts: `members`
- * (the known states, and which news is newer), `prober` (pings, directly and through others), `suspicions` (how long a suspect
- * has), `dissemination` (the news added to messages), `local-health` (is this node itself slow?).
+ * Source: SWIM (DSN 2002) and Lifeguard (2018). This file handles calls, applies updates, and returns effects. The parts: `members`
+ * (the known states, and which update is newer), `prober` (pings, directly and through others), `suspicions` (how long a suspect
+ * has), `dissemination` (the updates piggybacked on messages), `local-health` (is this node itself slow?).
  *
  * Invariants:
- * - a member's record only moves up in the order of news (`members.ts`); its own incarnation only grows;
+ * - a member's record only moves up in the order of updates (`members.ts`); its own incarnation only grows;
  * - every message is bounded in updates and digests, whatever the size of the cluster;
  * - the number of messages that a node sends on its own initiative does not grow with the cluster.
  *
  * Departures from the papers:
  * - the cluster map determines the members; joining and leaving need no gossip, and a dead member may become alive again;
  * - any message to a member that counts as suspect or dead, or that has shown an incarnation older than the known one, informs it
- *   of that first: its very answer contradicts;
- * - spare room in a message is used for one of the dead members, in turn, so that a node that has just started learns of them,
+ *   of that first, so that its response already refutes it;
+ * - spare space in a message is used for one of the dead members, round-robin, so that a node that has just started learns of them,
  *   and for the sender's own digest, so that every member has a fresh one once a round.
  */
 import { LIMITS } from '../../base/limits.js';
@@ -40,7 +40,7 @@ import type {
   SwimStatistics,
 } from './types.js';
 
-/** In an idle cluster a member that is heard anyway gets no more pings than this for load digests. */
+/** In an idle cluster, the minimum interval between pings that are sent only to spread load digests. */
 const LOADS_INTERVAL_MS = 1000;
 
 export class SwimCore {
@@ -93,7 +93,7 @@ export class SwimCore {
         this.#news.isEmpty &&
         (this.#loads.isEmpty || (isAtRest?.() === true && this.#clock.awakeMs < this.#nextLoadsMs)),
     };
-    // Late answers to an earlier process must not be mistaken for answers to this one.
+    // Late responses to an earlier process must not be mistaken for responses to this one.
     const firstSequence = Math.floor(random() * 2 ** 31);
     this.#prober = new Prober(host, this.#order, timing, this.#health, firstSequence);
   }
@@ -151,7 +151,7 @@ export class SwimCore {
     this.#prober.tick(awakeMs);
   }
 
-  /** Announces that the next tick comes then, and not before. */
+  /** Announces that the next tick will not come before `dueMs`, so that the gap does not count as a blocked process. */
   planTick(dueMs: number): void {
     this.#clock.nextCallMs = dueMs + this.#timing.maxTickGapMs / 2;
   }
@@ -162,12 +162,12 @@ export class SwimCore {
     return this.#clock.nowMs + Math.max(0, deadlineMs - this.#clock.awakeMs);
   }
 
-  /** True when no answer is expected, and no member is suspected. */
+  /** Whether no response is expected and no member is suspected. */
   get isQuiet(): boolean {
     return !this.#prober.isAsking && this.#suspicions.nextDeadlineMs === Number.POSITIVE_INFINITY;
   }
 
-  /** There is proof that this member's process is gone: no suspicion is needed. */
+  /** Declares a member dead without a suspicion, because there is proof that its process is gone. */
   confirmDead(member: NodeId, nowMs: number): void {
     this.#advance(nowMs);
     this.#declareDead(member);
@@ -194,7 +194,7 @@ export class SwimCore {
     return member === this.#self ? 'alive' : this.#table.get(member)?.state;
   }
 
-  /** Monotonic time; undefined: it is not dead. */
+  /** Returns the monotonic time at which the member was declared dead, or undefined if it is not dead. */
   deadSinceMs(member: NodeId): number | undefined {
     const known = this.#table.get(member);
     return known?.state === 'dead' ? known.sinceMs : undefined;
@@ -264,7 +264,7 @@ export class SwimCore {
   /** A message from a member proves that it is alive with this incarnation, which may be newer than the known one. */
   #hearFrom(sender: Member, incarnation: number): void {
     const update: MemberUpdate = { member: sender.id, state: 'alive', incarnation, accuser: '' };
-    // When a member was alive before, this is not news: otherwise a starting cluster would have as many news as members.
+    // Do not gossip about a member that was already alive, or a starting cluster would spread one update per member.
     if (sender.state === 'alive') this.#table.change(sender, update, this.#clock.nowMs);
     else this.#take(sender, update);
   }
@@ -281,7 +281,7 @@ export class SwimCore {
     else if (update.state === 'suspect') this.#confirm(member, update);
   }
 
-  /** Applies news that supersede the known state. */
+  /** Applies an update that supersedes the known state. */
   #take(member: Member, update: MemberUpdate): void {
     const changed = this.#table.change(member, update, this.#clock.nowMs);
     if (update.state === 'suspect') this.#beginSuspicion(member.id, update.accuser);
@@ -309,7 +309,10 @@ export class SwimCore {
     );
   }
 
-  /** Corrects bad news about an older incarnation: a member that still believes them gets the present one. */
+  /**
+   * Gossips the current state in response to a suspicion or death of an older incarnation, so that members that still believe it
+   * are corrected.
+   */
   #correct(member: Member, { state }: MemberUpdate): void {
     if (state !== 'alive' && !this.#news.has(member.id)) this.#news.offer(member.id, newsOf(member));
   }
@@ -334,7 +337,10 @@ export class SwimCore {
     this.#take(member, { member: id, state: 'dead', incarnation: member.incarnation, accuser: '' });
   }
 
-  /** Bad news about this node, or about an earlier process of it with a higher incarnation: contradicts with an even higher one. */
+  /**
+   * Refutes an update that calls this node suspect or dead, or that shows a higher incarnation from an earlier process, by
+   * announcing an even higher one.
+   */
   #hearOfSelf({ state, incarnation }: MemberUpdate): void {
     if (state === 'alive' && incarnation <= this.#incarnation) return;
     if (incarnation >= this.#incarnation) {
@@ -385,8 +391,8 @@ export class SwimCore {
   }
 
   /**
-   * `about`: the member that the message concerns. `tellKnown`: the receiver has shown that others know more about it than it
-   * does itself.
+   * Sends a message. `about` is the member that it concerns. `tellKnown` is true if the receiver has shown an older incarnation
+   * than others know, and must be told what is known about it.
    */
   #send(
     to: NodeId,

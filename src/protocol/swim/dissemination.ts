@@ -1,6 +1,6 @@
 /**
  * The items to spread: one for each member, the newest, handed out a limited number of times. Source: SWIM, sections 4.1 and 4.4:
- * news are added to probes and their answers, those sent least often first, each lambda * log(n) times.
+ * updates are piggybacked on probes and their responses, those sent least often first, each lambda * log(n) times.
  *
  * Invariant: at most one item for each member, so the queue is bounded by the number of members.
  */
@@ -13,7 +13,7 @@ interface Queued<Item> {
 }
 
 export class Dissemination<Item> {
-  /** By number of sends; within one number, oldest first. */
+  /** The queued items, grouped by how often they were sent, oldest first within each group. */
   readonly #queues: Set<Queued<Item>>[] = [];
   readonly #byMember = new Map<NodeId, Queued<Item>>();
   readonly #taken: Queued<Item>[] = [];
@@ -23,7 +23,7 @@ export class Dissemination<Item> {
     return this.#byMember.size === 0;
   }
 
-  /** Is an item about this member still being spread? */
+  /** Returns whether an item about this member is still being spread. */
   has(member: NodeId): boolean {
     return this.#byMember.has(member);
   }

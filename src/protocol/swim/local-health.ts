@@ -3,9 +3,9 @@
  *
  * Two rules keep a slow node from accusing others:
  * - time counts only while the process runs. Between two calls at most `maxTickGapMs` count: when the event loop was blocked for
- *   longer, the answers of others are still unread, and their absence proves nothing;
+ *   longer, the responses of others are still unread, and their absence proves nothing;
  * - a node with signs of its own slowness (its loop was late, its probes failed and the members that it asked for help were
- *   silent too, others suspect it) probes more slowly and waits longer for answers, up to nine times.
+ *   silent too, others suspect it) probes more slowly and waits longer for responses, by a factor of up to nine.
  */
 
 /** With a higher score a node that was slow for long would take too long to notice its recovery. */
@@ -14,7 +14,7 @@ const MAX_SCORE = 8;
 export class LocalHealth {
   #score = 0;
 
-  /** 0: healthy. */
+  /** The health score, where 0 is healthy. */
   get score(): number {
     return this.#score;
   }
@@ -56,10 +56,10 @@ export class AwakeClock {
     return this.#awakeMs;
   }
 
-  /** True when the process was blocked for a while. */
+  /** Advances the clock. Returns whether the process was blocked for a while. */
   advance(nowMs: number): boolean {
     const gapMs = nowMs - this.#nowMs;
-    // Between its creation and the first call the node recovers its data from disk.
+    // The gap before the first call is not counted (`isFirst`), because the node recovers its data from disk during that time.
     const longestMs = Math.max(this.#maxGapMs, this.nextCallMs - this.#nowMs);
     const isFirst = !this.#begun;
     this.#begun = true;

@@ -1,8 +1,8 @@
 /**
  * The known state of each other member: state, incarnation, load. Source: SWIM, section 4.2.
  *
- * News are ordered: the higher incarnation wins, for equal ones dead over suspect over alive. A member's record only moves up in
- * this order, so that all members with the same news agree, in whatever order they received them.
+ * Updates are ordered: the higher incarnation wins, for equal ones dead over suspect over alive. A member's record only moves up in
+ * this order, so that all members with the same updates agree, in whatever order they received them.
  *
  * Departure: in the paper a dead member is excluded for good and must join again. Here the cluster map determines the members,
  * and a dead member that shows a higher incarnation is alive again.
@@ -15,18 +15,18 @@ export interface Member {
   readonly id: NodeId;
   state: MemberState;
   incarnation: number;
-  /** The last member that missed it, while it is suspect. */
+  /** While this member is suspect, the last member whose probe of it failed. */
   accuser: NodeId;
   sinceMs: number;
   load: LoadDigest | undefined;
-  /** -1: no digest is known. */
+  /** The version of `load`, or -1 if no digest is known. */
   loadVersion: number;
 }
 
-/** The highest incarnation, which leaves room for one that contradicts. */
+/** The highest incarnation, which leaves headroom for a refutation. */
 export const MAX_INCARNATION = 2 ** 52;
 
-/** Is `update` newer than the known state? */
+/** Returns whether `update` is newer than the known state. */
 export function supersedes(
   update: Pick<MemberUpdate, 'state' | 'incarnation'>,
   known: Pick<MemberUpdate, 'state' | 'incarnation'>,
@@ -82,7 +82,7 @@ export class MemberTable {
     this.#dead.delete(id);
   }
 
-  /** Applies news that supersede the known state. True when the state has changed. */
+  /** Applies an update that supersedes the known state. Returns whether the state has changed. */
   change(member: Member, { state, incarnation, accuser }: MemberUpdate, nowMs: number): boolean {
     member.incarnation = incarnation;
     member.accuser = accuser;
@@ -98,7 +98,7 @@ export class MemberTable {
     return true;
   }
 
-  /** False: the known digest is at least as new, or the member is dead. */
+  /** Stores a member's load digest. Returns false if the known digest is at least as new, or the member is dead. */
   takeLoad(member: Member, load: MemberLoad): boolean {
     if (member.state === 'dead' || load.version <= member.loadVersion) return false;
     member.loadVersion = load.version;
@@ -106,7 +106,7 @@ export class MemberTable {
     return true;
   }
 
-  /** One of the dead members, another one each time. */
+  /** Returns the dead members round-robin, one per call. */
   nextDead(): Member | undefined {
     for (const id of this.#dead) {
       this.#dead.delete(id);

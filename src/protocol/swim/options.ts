@@ -10,16 +10,16 @@ export interface SwimTiming {
   readonly indirectProbes: number;
   /**
    * A suspect that many members have missed is dead after this number of periods, times the decimal logarithm of the number of
-   * members (at least 1). Enough for the news to reach the suspect and its answer to come back.
+   * members (at least 1). That is enough for the suspicion to reach the suspect and its refutation to come back.
    */
   readonly suspicionMultiplier: number;
   /** A suspect that only one member has missed is dead after this multiple of that time (Lifeguard's beta). */
   readonly suspicionMaxMultiplier: number;
   /** Number of further accusers that make a suspicion as short as possible. */
   readonly suspicionConfirmations: number;
-  /** News are sent this number of times, multiplied with the natural logarithm of the number of members (the paper's lambda). */
+  /** Each update is sent this number of times, multiplied by the natural logarithm of the number of members (the paper's lambda). */
   readonly disseminationMultiplier: number;
-  /** Greatest time that counts between two calls: the process was blocked during the rest. */
+  /** The maximum time that is counted between two calls. The process is assumed to have been blocked for the rest. */
   readonly maxTickGapMs: number;
 }
 
@@ -46,10 +46,13 @@ export interface SwimOptions {
    */
   readonly firstIncarnation: number;
   readonly timing: SwimTiming;
-  /** Was any message received from this member a moment ago? Then it is not probed. */
+  /** Returns whether any message was received from this member a moment ago, in which case it is not probed. */
   readonly isHeard?: (member: NodeId) => boolean;
-  /** Does this node probe this member, and ask it to probe others? Each member must have enough near ones. Absent: all are near. */
+  /**
+   * Returns whether this node probes this member and asks it to probe others. Each member must have enough near ones. If absent,
+   * all members are near.
+   */
   readonly isNear?: (member: NodeId) => boolean;
-  /** Does this node have no requests, so that load digests are not urgent? */
+  /** Returns whether this node has no requests, so that load digests are not urgent. */
   readonly isAtRest?: () => boolean;
 }

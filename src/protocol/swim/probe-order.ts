@@ -1,6 +1,6 @@
 /**
  * The order in which members are probed. Source: SWIM, section 4.3: round robin over a shuffled list, shuffled again after each
- * round, with new members at a random place. So every member is probed once a round, and a dead one is noticed within two.
+ * round, with new members at a random position. So every member is probed once a round, and a dead one is noticed within two.
  */
 import type { NodeId } from './types.js';
 
@@ -20,7 +20,7 @@ export class ProbeOrder {
   add(id: NodeId): void {
     const place = this.#integer(this.#order.length + 1);
     this.#order.splice(place, 0, id);
-    // Members before the cursor have had their turn.
+    // Members before the cursor have already been probed in this round.
     if (place < this.#next) this.#next++;
   }
 

@@ -6,10 +6,11 @@
  *   + pingTimeout        no ack: ask some others to ping it
  *   + period             no ack at all: it has been missed; the next period begins
  *
- * Departures: when others are asked, the member itself is pinged once more too. A dead member keeps its turn: it is pinged, but
- * its silence has no consequences, and another member is probed in the same period; so members that have considered each other
- * dead find each other again. A member that is heard anyway is skipped while there is no news. And a member that has missed
- * another one continues to ping it while it is suspect, so that the suspect learns of the suspicion at once, not by gossip alone.
+ * Departures: when others are asked, the member itself is pinged once more too. A dead member stays in the probe order: it is
+ * pinged, but its silence has no consequences, and another member is probed in the same period; so members that have considered
+ * each other dead find each other again. A member that is heard anyway is skipped while there are no updates to spread. And a
+ * member that has missed another one continues to ping it while it is suspect, so that the suspect learns of the suspicion at
+ * once, not by gossip alone.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { LocalHealth } from './local-health.js';
@@ -24,14 +25,14 @@ const MAX_APPEALS = 3;
 export interface ProberHost {
   ping(to: NodeId, sequence: number): void;
   requestPing(proxy: NodeId, sequence: number, target: NodeId): void;
-  /** Tells an asking member the outcome of the requested probe, and news of a member, if any. */
+  /** Sends the requester the outcome of an indirect probe, with the state of the member `about`, if given. */
   answer(asker: NodeId, kind: 'ack' | 'nack', sequence: number, about: NodeId | undefined): void;
   stateOf(member: NodeId): MemberState | undefined;
   /** The suspects that this node itself has missed. */
   accused(maximum: number): readonly NodeId[];
-  /** Does this node communicate with this member on its own initiative? */
+  /** Returns whether this node communicates with this member on its own initiative. */
   isNear(member: NodeId): boolean;
-  /** Is this member certainly alive, and is there no news for it? */
+  /** Returns whether this member is certainly alive and there are no updates for it. */
   needsNoPing(member: NodeId): boolean;
   /** A member has answered neither directly nor through others. */
   missed(member: NodeId): void;
@@ -40,11 +41,11 @@ export interface ProberHost {
 interface Probe {
   readonly target: NodeId;
   readonly sequence: number;
-  /** When others are asked. */
+  /** When the indirect probes start. */
   readonly indirectAtMs: number;
-  /** Members that have been asked; undefined: not yet. */
+  /** The members asked for an indirect probe, or undefined before that. */
   proxies: readonly NodeId[] | undefined;
-  /** The asked members that have sent no answer at all. */
+  /** The proxies that have not responded at all. */
   readonly silent: Set<NodeId>;
   answered: boolean;
 }
@@ -53,7 +54,7 @@ interface Relay {
   readonly asker: NodeId;
   readonly askerSequence: number;
   readonly target: NodeId;
-  /** The asking member considers the target suspect, and wants to know its answer to that. */
+  /** Whether the requester considers the target suspect, and so needs the target's refutation. */
   readonly isSuspected: boolean;
   readonly deadlineMs: number;
 }
@@ -66,7 +67,7 @@ export class Prober {
   #probe: Probe | undefined;
   #periodEndMs = 0;
   #nextSequence: number;
-  /** By this node's sequence number; in the order of their deadlines. */
+  /** The indirect probes done for others, by this node's sequence number, in order of their deadlines. */
   readonly #relays = new Map<number, Relay>();
 
   constructor(
@@ -113,7 +114,7 @@ export class Prober {
     this.#host.ping(member, this.#sequence());
   }
 
-  /** `asker` wants to know whether `target` answers this node. */
+  /** Pings `target` on behalf of `asker`, as an indirect probe. */
   relay(asker: NodeId, askerSequence: number, target: NodeId, isSuspected: boolean, awakeMs: number): void {
     if (this.#host.stateOf(target) === undefined || this.#relays.size >= LIMITS.maxSwimRelays) return;
     const sequence = this.#sequence();
@@ -178,7 +179,7 @@ export class Prober {
     this.#host.ping(target, sequence);
   }
 
-  /** The next member that is not dead; one of the dead members before it is pinged on the way. */
+  /** Returns the next member to probe that is not dead. The first dead member that is skipped gets a ping. */
   #nextTarget(): NodeId | undefined {
     let passed = false;
     for (let left = this.#order.length; left > 0; left--) {

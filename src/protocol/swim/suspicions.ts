@@ -1,5 +1,6 @@
 /**
- * Suspects, and their time for contradicting. Source: SWIM, section 4.2; Lifeguard's "dynamic suspicion timeouts".
+ * Tracks suspects, and how long each has to refute the suspicion. Source: SWIM, section 4.2; Lifeguard's "dynamic suspicion
+ * timeouts".
  *
  * A suspicion starts long, because a single accuser may itself be slow, and shrinks with each further accuser, since several are
  * rarely slow at the same time:
@@ -48,7 +49,7 @@ export class Suspicions {
     this.#nextMs = Math.min(this.#nextMs, deadlineMs);
   }
 
-  /** Another member has missed the suspect too. True when that is worth spreading. */
+  /** Records that another member has missed the suspect too. Returns whether that is worth spreading. */
   confirm(suspect: NodeId, accuser: NodeId): boolean {
     const suspicion = this.#suspicions.get(suspect);
     if (suspicion === undefined) return false;

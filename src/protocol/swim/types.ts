@@ -1,8 +1,8 @@
 /**
  * The contract of the membership core: which members of the cluster are alive, as far as this node can tell.
  *
- * Source: Das, Gupta and Motivala, "SWIM" (DSN 2002): random probes, indirect probes, suspicion with incarnations, news added to
- * probes. Dadgar, Phillips and Currey, "Lifeguard" (2018): a node doubts itself before others.
+ * Source: Das, Gupta and Motivala, "SWIM" (DSN 2002): random probes, indirect probes, suspicion with incarnations, updates
+ * piggybacked on probes. Dadgar, Phillips and Currey, "Lifeguard" (2018): a node doubts itself before others.
  *
  * Gossip does not determine the members: the cluster map names them (`setMembers`). Gossip spreads their states, and a small load
  * digest of each.
@@ -15,16 +15,16 @@ import type { NodeId } from '../log-core.js';
 
 export type { NodeId } from '../log-core.js';
 
-/** In the order in which one incarnation passes through them. */
+/** The states of a member, in the order in which one incarnation passes through them. */
 export type MemberState = 'alive' | 'suspect' | 'dead';
 
-/** One piece of news about a member. The higher incarnation wins, then the worse state. */
+/** A gossip update about a member. The higher incarnation wins, then the worse state. */
 export interface MemberUpdate {
   readonly member: NodeId;
   readonly state: MemberState;
-  /** Raised only by the member itself, whenever it receives bad news about itself. */
+  /** Raised only by the member itself, whenever it learns that it is considered suspect or dead. */
   readonly incarnation: number;
-  /** The member that has missed it, when it is suspect; otherwise ''. Suspicions of several members confirm each other. */
+  /** For a suspect, the member whose probe failed; otherwise ''. Suspicions from several members confirm each other. */
   readonly accuser: NodeId;
 }
 
@@ -49,7 +49,7 @@ export interface MemberLoad {
 
 /** The common part of all messages. */
 interface Carried {
-  /** Identifies the probe; an answer repeats it. */
+  /** Identifies the probe. The response echoes it. */
   readonly sequence: number;
   /** The sender's own incarnation. */
   readonly incarnation: number;
@@ -98,7 +98,7 @@ export interface SwimStatistics {
   /** Members that this node itself has missed, and members that were found dead. */
   readonly suspicions: number;
   readonly deaths: number;
-  /** Bad news about this node that it had to contradict. */
+  /** The number of times that this node had to refute being suspect or dead. */
   readonly refutations: number;
   /** Lifeguard's local health: 0 is healthy; probes are slowed down by this factor plus one. */
   readonly localHealth: number;

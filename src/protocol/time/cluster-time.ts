@@ -23,7 +23,7 @@ import { RecentMaximum } from './recent-maximum.js';
 
 /** Smaller differences are ignored: messages and event loops cause delays of this order. */
 const TOLERANCE_MS = 50;
-/** Clocks that differ by less may both be intended to be right. */
+/** Clocks that differ by less than this count as agreeing: both may be set correctly. */
 const AGREEMENT_MS = 10_000;
 /** How long nodes that disagree wait for the rest of the cluster. */
 const COMPLETE_WITHIN_MS = 10_000;
@@ -61,7 +61,7 @@ interface Peer {
   isAgreed: boolean;
 }
 
-/** Are `count` consecutive values close together? */
+/** Returns whether some `count` consecutive values lie within `AGREEMENT_MS` of each other. */
 function doAgree(sorted: readonly number[], count: number): boolean {
   return sorted.some(
     (value, at) => (sorted[at + count - 1] ?? Number.POSITIVE_INFINITY) - value < AGREEMENT_MS,
@@ -80,7 +80,7 @@ export class ClusterTime {
   /** Called after this node's time was set back; its earlier versions may be in the future now. */
   onSetBack: (timeMs: number) => void = () => {};
 
-  /** `boot`: identifies this process to the others. */
+  /** `boot` identifies this process to the others. */
   constructor(self: NodeId, boot: string, wallMs: number, monotonicMs: number) {
     this.#self = self;
     this.#boot = boot;
@@ -104,7 +104,7 @@ export class ClusterTime {
     return this.#isAgreed;
   }
 
-  /** This node has stored records written at `timeMs`: its time is not earlier, unless others say so. */
+  /** Makes the time start no earlier than `timeMs`, at which this node's stored records were written. Other nodes may overrule that. */
   startFrom(timeMs: number, monotonicMs: number): void {
     if (this.#isAgreed && this.#members.size > 1) return;
     this.#voteMs = Math.max(this.#voteMs, timeMs - monotonicMs);
@@ -130,7 +130,7 @@ export class ClusterTime {
     };
   }
 
-  /** `boot`: the reporting process. */
+  /** Handles a peer's report. `boot` identifies the reporting process. */
   receive(from: NodeId, boot: string, report: TimeReport, monotonicMs: number): void {
     if (from === this.#self || !this.#members.has(from)) return;
     this.#note(from, boot, report, monotonicMs);
@@ -160,8 +160,8 @@ export class ClusterTime {
       if (peer.isAgreed && monotonicMs - peer.heardAtMs < SILENT_MS) agreed.push(peer);
     if (this.#isAgreed) {
       const votes = [this.#voteMs, ...agreed.map(({ voteMs }) => voteMs)];
-      // Otherwise, right after a cluster's first start, a node would return to its own wall clock, or to a wrong one, and affect
-      // the others.
+      // Follow the votes only if there are enough. Otherwise, right after a cluster's first start, a node would return to its own
+      // wall clock, or to a wrong one, and affect the others.
       if (this.#areEnough(votes, monotonicMs)) this.#follow(votes, monotonicMs);
       else this.#settle(monotonicMs);
     } else if (agreed.length > 0) {
@@ -174,7 +174,7 @@ export class ClusterTime {
     } else this.#decide(monotonicMs);
   }
 
-  /** Decides while no nodes have agreed yet. */
+  /** Determines the first cluster time, while no nodes have agreed on one yet. */
   #decide(monotonicMs: number): void {
     const votes = [this.#voteMs];
     for (const { voteMs } of this.#peers.values()) votes.push(voteMs);
@@ -184,7 +184,10 @@ export class ClusterTime {
     this.#follow(votes, monotonicMs);
   }
 
-  /** Are these votes sufficient to determine the time? While most disagree the next report may show which one is right. */
+  /**
+   * Returns whether these votes are enough to determine the time. While most of them disagree, the next report may show which one
+   * is right.
+   */
   #areEnough(votes: number[], monotonicMs: number): boolean {
     const members = this.#members.size;
     const needed = majorityOf(members);
@@ -193,7 +196,7 @@ export class ClusterTime {
     return isComplete || doAgree(votes.sort(ascending), needed);
   }
 
-  /** Votes for the present time once it has been steady. */
+  /** Votes for the current time once it has been steady. */
   #settle(monotonicMs: number): void {
     if (monotonicMs - this.#changedAtMs >= STEADY_MS) this.#voteMs = this.#offsetMs;
   }
@@ -212,8 +215,8 @@ export class ClusterTime {
 }
 
 /**
- * With an even number it is unclear which half is right. Where the two middle values are far apart the later one counts: versions
- * assigned with it would be refused as too far ahead at the earlier one.
+ * Returns the median. With an even count it is unclear which half is right, so if the two middle values are far apart the later
+ * one is used: versions assigned with it would be rejected as too far ahead at the earlier one.
  */
 function medianOf(values: number[]): number {
   values.sort(ascending);

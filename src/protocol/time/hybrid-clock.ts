@@ -23,7 +23,7 @@ export const MAX_ORDINALS = 128;
 
 export const COUNTERS_PER_MS = 64;
 invariant(COUNTERS_PER_MS * MAX_ORDINALS === VERSIONS_PER_MS, 'counter and ordinal do not fill the low bits');
-/** A clock that is this far ahead of time, because it has assigned many versions, lets keys share one. */
+/** Once a clock is this far ahead of real time, because it has assigned many versions, it lets different keys share a version. */
 const SHARING_AHEAD_MS = 20;
 /** The first millisecond that does not fit into a version: in 2058. */
 const END_MS = 2 ** 40;
@@ -69,10 +69,10 @@ export class HybridClock {
   readonly #maxDriftMs: number;
   /** The highest assigned or observed version without ordinal: milliseconds and counter. */
   #latest: number;
-  /** The highest one that was observed, or assigned above a stored one. */
+  /** The highest logical time that was observed, or assigned to exceed a stored version. */
   #observed: number;
 
-  /** `lastVersion`: the highest version known from before, 0 when there is none. */
+  /** `lastVersion` is the highest version known from before, or 0 if there is none. */
   constructor(ordinal: number, maxDriftMs: number, lastVersion = 0) {
     this.#ordinal = checkedOrdinal(ordinal);
     this.#maxDriftMs = maxDriftMs;
@@ -80,14 +80,14 @@ export class HybridClock {
     this.#observed = this.#latest;
   }
 
-  /** Another node had the same ordinal: later versions have this one. */
+  /** Sets the ordinal for later versions, after another node turned out to have the same one. */
   setOrdinal(ordinal: number): void {
     this.#ordinal = checkedOrdinal(ordinal);
   }
 
   /**
-   * A new version of this node, above all assigned and observed ones and above `atLeastAbove`. 0: the clock would have to run
-   * ahead of cluster time by more than the drift.
+   * Returns a new version of this node, above all assigned and observed ones and above `atLeastAbove`. Returns 0 if the clock
+   * would have to run ahead of cluster time by more than the drift.
    */
   next(timeMs: number, atLeastAbove = 0): number {
     let logical = Math.max(sinceEpochMs(timeMs) * COUNTERS_PER_MS, this.#latest + 1);
@@ -123,7 +123,10 @@ export class HybridClock {
     this.#observed = this.#latest;
   }
 
-  /** Continues above a version seen elsewhere. False: it is too far ahead, and the clock does not change. */
+  /**
+   * Advances the clock past a version seen elsewhere. Returns false, and leaves the clock unchanged, if the version is too far
+   * ahead.
+   */
   observe(version: number, timeMs: number): boolean {
     const logical = Math.floor(version / MAX_ORDINALS);
     if (logical <= this.#latest) {
