@@ -1,10 +1,11 @@
 /**
- * Announces work that blocks this node's event loop for longer than peers wait for a heartbeat, and tracks such announcements of peers.
+ * Announces work that blocks this node's event loop for longer than peers wait for a heartbeat, and tracks such announcements of
+ * peers.
  * While a node is busy, its silence starts no election and does not count against the deadlines of requests. A closed connection
  * still does: a node that has died is not busy.
  *
- * Messages cannot leave from inside the work, least of all under TLS. So the node sends a notice, waits until its peers have
- * acknowledged it, works during one iteration of the event loop, and then says that it is done.
+ * Messages cannot be sent while the work blocks the event loop, especially with TLS. So the node sends a notice, waits until its
+ * peers have acknowledged it, works during one iteration of the event loop, and then says that it is done.
  *
  * Invariant: a notice only delays timeouts, by a bounded time. No safety property depends on it.
  */
@@ -57,8 +58,8 @@ export class BusyNotices implements MessageReceiver, TurnParticipant {
   }
 
   /**
-   * Returns whether the caller may now block the event loop for up to `durationMs`. If not, it takes part in a later iteration, and
-   * calls again. One notice covers one piece of work.
+   * Returns whether the caller may now block the event loop for up to `durationMs`. If not, `replica` is scheduled for a later
+   * iteration and must call again. One notice covers one piece of work.
    */
   announce(replica: Pumped, durationMs: number): boolean {
     if (this.#state === 'idle') this.#sendNotice(Math.ceil(durationMs));

@@ -25,7 +25,10 @@ import { StallWatch } from './stall-watch.js';
  */
 const SPREAD = 1 / 2;
 
-/** Fraction of the room for new writes that is available at once. The rest becomes available as the checkpoint progresses. */
+/**
+ * The fraction of the memory budget for new writes that is available at once. The rest becomes available as the checkpoint
+ * progresses.
+ */
 const FREE_SHARE = 1 / 2;
 
 /** The parts of a replica that the checkpointer uses. */
@@ -34,7 +37,7 @@ export interface Checkpointed {
   readonly logNumber: number;
   /** Only for a journal of merged records: returns whether they should be written back now. Otherwise its note stays unchanged. */
   isDue?(nowMs: number): boolean;
-  /** Returns the present state. */
+  /** Returns the note for the current state. */
   note(): GroupNote;
   /** Called when the state up to this index is durable. Returns the highest index whose log entries are no longer needed. */
   checkpointed(note: GroupNote): number;
@@ -43,7 +46,7 @@ export interface Checkpointed {
 /** A part of the node that has its own replicas. */
 export interface CheckpointParticipant {
   checkpointed(): Iterable<Checkpointed>;
-  /** Called when there is room in memory again, so that waiting replicas can continue. */
+  /** Called when memory is available again, so that waiting replicas can continue. */
   roomMade?(): void;
   /** Called after each checkpoint. */
   checkpointDone?(): void;
@@ -52,8 +55,8 @@ export interface CheckpointParticipant {
 /** Copies of the log and the store in another place, which may need more of the log than this node does. */
 interface LogCopies {
   /**
-   * Returns up to which index the log may be dropped. The log is reflected up to `index`, and this node needs nothing of it up to
-   * `compactTo`.
+   * Returns the index up to which the log may be dropped. The checkpoint covers the log up to `index`, and this node itself no
+   * longer needs the entries up to `compactTo`.
    */
   limit(log: number, index: number, compactTo: number): number;
 }
@@ -71,7 +74,7 @@ export class Checkpointer {
   #lastLogBytes = 0;
   /** Size of the changes that were in memory at that time. */
   #lastLedgerBytes = 0;
-  /** The fraction of the present checkpoint that is written; 0: unknown. */
+  /** The fraction of the current checkpoint that is written; 0 if unknown. */
   #doneShare = 0;
   #isHoldingWrites = false;
   #waiting: (() => void)[] = [];
@@ -109,8 +112,8 @@ export class Checkpointer {
   }
 
   /**
-   * Like `mayApply`, for writes whose clients are waiting. A checkpoint of scattered keys may take longer than the time-out of a
-   * request, so these writes do not all wait for its end. While it is late, they are accepted gradually.
+   * Like `mayApply`, for writes whose clients are waiting. A checkpoint of scattered keys may take longer than the request
+   * timeout, so these writes do not all wait for its end: they are admitted gradually as it progresses.
    */
   mayApplyNext(): boolean {
     const mayApply = this.#engines.ledgerBytes() < this.#openLedgerBytes;
@@ -121,7 +124,8 @@ export class Checkpointer {
   get #openLedgerBytes(): number {
     const { maxLedgerBytes } = LIMITS;
     if (!this.#running || this.#doneShare === 0) return maxLedgerBytes;
-    // Writes during this checkpoint belong to the next one. They must leave as much room for writes during that one.
+    // Writes during this checkpoint belong to the next one, and must leave as much memory for the writes that arrive during that
+    // one.
     const roomBytes = Math.max(0, Math.min(maxLedgerBytes - this.#lastLedgerBytes, maxLedgerBytes / 2));
     return this.#lastLedgerBytes + roomBytes * (FREE_SHARE + (1 - FREE_SHARE) * this.#doneShare);
   }
@@ -130,7 +134,7 @@ export class Checkpointer {
     return this.#running;
   }
 
-  /** How long writes have been waiting for the present checkpoint. */
+  /** How long writes have been waiting for the current checkpoint. */
   get stalledMs(): number {
     return this.#stall.stalledMs;
   }
@@ -163,7 +167,7 @@ export class Checkpointer {
     if (!this.#running && !this.#failed && !this.#stopped) this.#start();
   }
 
-  /** Begins no further checkpoint. The present one still ends, but only after the log has been closed, so it changes nothing. */
+  /** Begins no further checkpoint. The current one still completes, but only after the log has been closed, so it changes nothing. */
   stop(): void {
     this.#stopped = true;
   }
@@ -257,8 +261,9 @@ export class Checkpointer {
   }
 
   /**
-   * Returns the fraction of the present checkpoint that should be written by now. It follows the elapsed time and the used room
-   * for new writes, in the log and in memory. It is 1 when a caller waits for the next checkpoint, or writes wait for this one.
+   * Returns the fraction of the current checkpoint that should be written by now. It follows the elapsed time and how much of
+   * their log and memory budgets new writes have used. It is 1 when a caller waits for the next checkpoint, or writes wait for
+   * this one.
    */
   #dueShare(): number {
     if (this.#waiting.length > 0 || this.#isHoldingWrites) return 1;

@@ -1,4 +1,4 @@
-/** The clock with which clients of this node specify times of day: the node's wall clock. */
+/** The clock against which clients of this node specify absolute times: the node's wall clock. */
 import type { Clock } from '../env/env.js';
 import type { ClusterTime } from '../protocol/time/cluster-time.js';
 import type { CommandDefinition } from '../store/command.js';
@@ -14,7 +14,7 @@ export class ClientClock {
     this.#time = time;
   }
 
-  /** Returns how far cluster time is ahead of this clock, or 0 when they agree or the command contains no time of day. */
+  /** Returns how far cluster time is ahead of this clock, or 0 when they agree or the command contains no absolute time. */
   behindClusterMs(definition: CommandDefinition, args: readonly Buffer[]): number {
     if (!concernsTimes(definition, args)) return 0;
     return this.#difference.of(this.#time.at(this.#clock.monotonicMs()) - this.#clock.wallMs());

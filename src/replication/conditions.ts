@@ -22,7 +22,7 @@ export class Conditions {
     return this.#waiters.length === 0;
   }
 
-  /** Resolves to true when the condition holds, and to false when the time is over or the node stops first. */
+  /** Resolves to true when the condition holds, and to false when the timeout expires or the node stops first. */
   until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
     if (condition()) return Promise.resolve(true);
     const deadlineMs = this.#clock.monotonicMs() + timeoutMs;

@@ -1,16 +1,16 @@
-/** Which nodes have room on their disks, as far as this node knows. Replicas and routes ask this before they accept a write. */
+/** Which nodes have free disk space, as far as this node knows. Replicas and routes check this before they accept a write. */
 
 import type { NodeId } from '../protocol/log-core.js';
 import type { CommandDefinition } from '../store/command.js';
 
 export interface DiskRoom {
-  /** Whether any node lacks room. Usually none does, and the other members need not be asked. */
+  /** Whether any node is short of disk space. Usually none is, and the other members of this interface need not be consulted. */
   readonly isScarceAnywhere: boolean;
-  /** Whether room on this node's disk is scarce, so that it should free as much as possible. */
+  /** Whether this node is short of disk space, so that it should free as much as possible. */
   readonly isScarceHere: boolean;
   /** Returns false when the disk of that node is full. */
   hasRoom(node: NodeId): boolean;
-  /** Returns whether this node's disk has room for a write of this size. */
+  /** Returns whether this node's disk has space for a write of this size. */
   hasRoomFor(sizeBytes: number): boolean;
 }
 
@@ -27,5 +27,5 @@ export function needsRoom(definition: CommandDefinition): boolean {
   return definition.flags.includes('denyoom');
 }
 
-/** Only writes of at least this size are compared with the remaining room. */
+/** Only writes of at least this size are compared with the remaining free space. */
 export const LARGE_WRITE_BYTES = 1 << 20;

@@ -1,10 +1,10 @@
-/** Combines the answers of a request whose parts went to several groups, or to several replicas of one group. */
+/** Combines the replies of a request whose parts went to several groups, or to several replicas of one group. */
 import { ERRORS } from '../base/errors.js';
 import type { CommandDefinition } from '../store/command.js';
 import { ErrorReply, type Reply } from '../store/reply.js';
 import type { Completion } from './request.js';
 
-/** Collects the answers of a request's parts. */
+/** Collects the replies to a request's parts. */
 export class Gathering {
   readonly #replies: Reply[];
   #missing: number;
@@ -27,8 +27,8 @@ export class Gathering {
 }
 
 /**
- * Returns one answer for a request with several parts. An error of one part describes only that part. If the request is a write
- * and other parts may have succeeded, the answer says that it was carried out in part.
+ * Returns one reply for a request with several parts. An error of one part describes only that part. If the request is a write
+ * and other parts may have succeeded, the reply says that it was partly executed.
  */
 export function oneOf(
   definition: CommandDefinition,

@@ -19,13 +19,13 @@ export interface GroupNote {
    */
   readonly configuration?: Configuration | undefined;
   /**
-   * The entry as of which the state arrived in a snapshot; 0: it comes from the log alone. Undefined in notes of earlier
-   * versions: possibly `appliedIndex`.
+   * The log index of the snapshot from which the state was installed; 0 if it was built from the log alone. Undefined in notes of
+   * earlier versions, where it may be as high as `appliedIndex`.
    */
   readonly snapshotIndex?: number | undefined;
 }
 
-/** Version 1 ends with the head, and version 2 with the configuration. */
+/** Version 1 ends with the state metadata (`head`), and version 2 with the configuration. */
 const FIRST_NOTE_VERSION = 1;
 const SECOND_NOTE_VERSION = 2;
 const NOTE_VERSION = 3;

@@ -1,23 +1,24 @@
 /**
- * One turn of a node: collects the work of all its replicas and does it in the one safe order.
+ * Drives one loop iteration ("turn") of a node: collects the work of all its replicas and does it in the one safe order.
  *
  * 1. participants (the servers for clients) submit the requests that they have read. Each replica proposes the collected commands
  *    and registers its reads;
- * 2. messages without promises go to the outboxes, and entries and hard states to the log;
+ * 2. messages that do not depend on a sync go to the outboxes, and entries and hard states to the log;
  * 3. if there is anything to sync, one frame is sent to each peer, so that the peers write at the same time as this node;
- * 4. committed entries are applied and requests answered. The participants send the answers. Answers to peers leave with the
- *    frames of the next turn, or of this one if there is nothing to sync;
+ * 4. committed entries are applied and requests answered. The participants send the replies. Replies to peers leave with the
+ *    frames of the next iteration, or of this one if there is nothing to sync;
  * 5. the log is made durable with one write and one sync for all groups;
- * 6. after the sync, and never before, the promises (votes, acknowledgements) leave with the frames of the next turn.
+ * 6. after the sync, and never before, the promises (votes, acknowledgements) leave with the frames of the next iteration.
  *
- * A sync may block the event loop, on a busy machine for longer than everything else takes. So there is only one in each turn,
- * and everything that can be done before it is done first. A write then needs fewer turns, and each turn serves more writes.
+ * A sync may block the event loop, on a busy machine for longer than everything else takes. So there is only one in each iteration,
+ * and everything that can be done before it is done first. A write then needs fewer iterations, and each iteration serves more
+ * writes.
  *
  * Followers are the exception in step 4. An append also says that the previous entry is committed, and a follower that applied that
  * entry before its sync would make the leader's client wait for it a second time. So a replica on which no request waits applies
  * after the next sync, when the acknowledgement has left, or after `MAX_APPLY_DELAY_MS` if the disk is slow.
  *
- * Invariant: after a failure of the log or of a turn, nothing is promised or acknowledged any more, and `onFailure` is called
+ * Invariant: after a failure of the log or of an iteration, nothing is promised or acknowledged any more, and `onFailure` is called
  * once.
  */
 import { asError } from '../base/errors.js';
@@ -42,15 +43,18 @@ export interface Pumped {
   readonly canApplyLater?: boolean;
   /** Applies committed entries. */
   applyCommitted(): void;
-  /** Called when the oldest sync for which the replica has waited is complete. Sends the promises that depend on it. */
+  /**
+   * Called when the oldest sync for which the replica has waited is complete. Sends the votes and acknowledgements that depend on
+   * it.
+   */
   synced(): void;
 }
 
-/** A part of the node that takes part in its turns besides the replicas. */
+/** A component other than a replica that takes part in the node's loop iterations. */
 export interface TurnParticipant {
-  /** Called at the beginning of a turn, to submit the requests that were read. */
+  /** Called at the beginning of an iteration, to submit the requests that were read. */
   beginTurn(): void;
-  /** Called when all possible answers of the turn exist, to send them. */
+  /** Called when all replies of the iteration have been produced, to send them. */
   endTurn(): void;
 }
 
@@ -69,7 +73,7 @@ export class Pump {
   readonly #stall = new StallWatch();
   /** Replicas that apply their committed entries after the next sync. */
   readonly #postponed = new Set<Pumped>();
-  /** Whether the next turn applies postponed entries. It postpones nothing, so that constant writes cannot starve a follower. */
+  /** Whether the next iteration applies postponed entries. It postpones nothing, so that constant writes cannot starve a follower. */
   #isApplyDue = false;
   /** One timer serves all syncs of its period, so it may end a delay early. */
   #applyTimer: Timer | undefined;
@@ -83,32 +87,32 @@ export class Pump {
 
   readonly #turn = (): void => {
     this.#guard(() => {
-      // Requests that the participants submit belong to this turn, and do not need another one.
+      // Requests that the participants submit belong to this iteration, and do not need another one.
       this.#beginTurn();
       this.#scheduled = false;
       this.#run();
     });
   };
 
-  /** Lets the participant take part in the turns from now on. */
+  /** Includes the participant in all iterations from now on. */
   invite(participant: TurnParticipant): void {
     this.#participants.push(participant);
   }
 
-  /** Lets this replica, which has work to do, take part in the next turn. */
+  /** Includes this replica, which has work to do, in the next iteration. */
   markDirty(replica: Pumped): void {
     this.#dirty.add(replica);
     this.schedule();
   }
 
-  /** Schedules a turn, because outboxes may have messages to send. */
+  /** Schedules an iteration, because outboxes may have messages to send. */
   schedule(): void {
     if (this.#scheduled || this.#stopped) return;
     this.#scheduled = true;
     this.#clock.defer(this.#turn);
   }
 
-  /** Runs a scheduled turn now. The turn at the scheduled time handles work that arrives later. */
+  /** Runs a scheduled iteration now. It still runs at the scheduled time too, and handles work that arrives later. */
   runScheduled(): void {
     if (!this.#scheduled) return;
     this.#guard(() => {
@@ -145,8 +149,8 @@ export class Pump {
   }
 
   /**
-   * An exception that no replica handles (a damaged record of an eventual bucket) leaves the turn incomplete, so no further turn
-   * follows.
+   * Runs `work`. An exception that no replica handles (a damaged record of an eventual bucket) leaves the iteration incomplete,
+   * so no further one follows.
    */
   #guard(work: () => void): void {
     if (this.#stopped) return;
@@ -184,7 +188,7 @@ export class Pump {
     if (!syncs) return;
     this.#commits++;
     this.#log.commit((error) => this.#guard(() => this.#synced(awaiting, error)));
-    // The sync may take long, and nothing else may happen before its end.
+    // Messages must not wait for the sync, which may take long, and nothing else may trigger an iteration before it ends.
     if (this.#peers.isGathering) this.schedule();
   }
 
@@ -209,7 +213,7 @@ export class Pump {
     this.#stall.progressed();
     for (const replica of awaiting) {
       replica.synced();
-      // The next turn sends the promises, in one frame with its own messages.
+      // The next iteration sends the votes and acknowledgements, in one frame with its own messages.
       this.markDirty(replica);
     }
     this.#resumePostponed();

@@ -3,7 +3,7 @@ import type { CommandDefinition } from '../store/command.js';
 import type { Reply } from '../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../store/types.js';
 
-/** Receives the answer to a request. */
+/** Receives the reply to a request. */
 export interface Completion {
   /** Called exactly once, possibly during `submit`. Errors are `ErrorReply`. */
   complete(reply: Reply): void;
@@ -16,12 +16,12 @@ export interface BoundedStaleness {
 
 /**
  * How recent the result of a read must be. `linearizable`: read at the leader. `follower`: also linearizable, but served by the
- * local replica after a read-index from the leader. `stale`: the present state of the local replica. `BoundedStaleness` is
+ * local replica after a read-index from the leader. `stale`: the current state of the local replica. `BoundedStaleness` is
  * between these.
  */
 export type ReadConsistency = 'linearizable' | 'follower' | 'stale' | BoundedStaleness;
 
-/** The quorums that a request or a connection demands in an eventual bucket. Absent: those of the bucket. */
+/** The quorums that a request or a connection demands in an eventual bucket. If absent, those of the bucket apply. */
 export interface QuorumChoice {
   readonly r?: number | undefined;
   readonly w?: number | undefined;
@@ -31,7 +31,10 @@ export interface QuorumChoice {
 export interface Request {
   readonly definition: CommandDefinition;
   readonly bucket: BucketDescription;
-  /** The words after the name. The bytes must not change before the request is complete, because a retry sends them again. */
+  /**
+   * The arguments after the command name. The bytes must not change before the request is complete, because a retry sends them
+   * again.
+   */
   readonly args: readonly Buffer[];
   readonly completion: Completion;
   readonly consistency: ReadConsistency;
@@ -41,8 +44,8 @@ export interface Request {
    */
   readonly ordered: boolean;
   /**
-   * Stands for the client, whose requests must not overtake its earlier large ones (`server/large-requests`). Absent: only writes
-   * to the same key keep their order relative to large ones.
+   * Identifies the client, whose requests must not overtake its earlier large ones (`server/large-requests`). If absent, only
+   * writes to the same key keep their order relative to large ones.
    */
   readonly client?: object | undefined;
   /** The client's own session. Without one, the node's session is used, which makes the node's own retries exactly-once. */
@@ -55,7 +58,7 @@ export interface Request {
   readonly groups?: ReadonlySet<number> | undefined;
 }
 
-/** What an argument takes besides its bytes, so that a request with very many short ones counts as large. */
+/** The overhead that is counted for each argument, so that a request with very many short ones counts as large. */
 const LENGTH_BYTES = 4;
 
 export function sizeOfArguments(args: readonly Buffer[]): number {

@@ -1,6 +1,6 @@
 /**
- * The contract of a replication on a node. A node has a list of runtimes and treats them equally: it informs each one about maps,
- * peers and time, and each offers a route to every group for its buckets.
+ * The contract that a replication kind implements on a node. A node has a list of runtimes and treats them equally: it informs
+ * each one about maps, peers and time, and each offers a route to every group for its buckets.
  *
  * `store/replication` describes the properties of such buckets that concern the rest of Quoin.
  */
@@ -28,14 +28,14 @@ export interface ReplicationRuntime {
   follow(map: ClusterMap): void;
   /** Informs the runtime whether this peer can be asked, according to links and gossip. */
   setReachable(peer: NodeId, reachable: boolean): void;
-  /** Called when there is a new link to this peer. Earlier messages without an answer may be lost. */
+  /** Called when there is a new link to this peer. Earlier unanswered messages may be lost. */
   peerReset(peer: NodeId): void;
   /** Called when the link to this peer has ended. */
   peerDown(peer: NodeId): void;
   /** Called when the process of this peer has certainly ended. */
   peerDead(peer: NodeId): void;
   tick(nowMs: number): void;
-  /** The work that remains on an idle node. Absent: none. */
+  /** Runs the periodic work that remains on an idle node, if there is any. */
   beat?(nowMs: number): void;
   /** Returns whether no work depends on the next ticks. Work that messages and requests start ends within their time-outs. */
   isAtRest(): boolean;

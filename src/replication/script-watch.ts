@@ -1,6 +1,7 @@
 /**
- * Bounds the time for which scripts block this node. A script checks its deadline itself. A watchdog ends those that a defect of the
- * runtime keeps from checking, and such a script is then rejected for a while, so that a client's retries do not stall the node again.
+ * Bounds the time for which scripts block this node. A script checks its deadline itself. A watchdog interrupts a script that
+ * fails to check because of a bug in the runtime. Such a script is then rejected for a while, so that a client's retries do not
+ * stall the node again.
  */
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
@@ -18,7 +19,7 @@ export const QUICK_SCRIPT_MS = 50;
 /** The watchdog leaves this much time for the operation during which the deadline passes. */
 const WATCHDOG_MARGIN_MS = 2000;
 const BLOCKED_MS = 60_000;
-/** A large value counts as one more record for each of these. */
+/** A large value counts as one more record for each multiple of this size. */
 const BYTES_PER_RECORD = 4096;
 
 export class Deadline implements TimeLimit {
@@ -68,7 +69,7 @@ export class ScriptWatch {
   readonly #env: Pick<Env, 'clock' | 'watchdog'>;
   readonly #logger: Logger;
   readonly #limitsMs: Readonly<Record<ScriptTier, number>>;
-  /** By SHA-1, the oldest first. */
+  /** When the block of each script ends, by its SHA-1, the oldest first. */
   readonly #blockedUntilMs = new Map<string, number>();
 
   constructor(env: Pick<Env, 'clock' | 'watchdog'>, logger: Logger, timeoutMs: number) {

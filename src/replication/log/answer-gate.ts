@@ -1,11 +1,12 @@
 /**
- * For logs whose leader commits alone (`LogCore.primary`), holds answers back until as many replicas as the bucket demands have
- * the data that they show. Entries are applied in the meantime, so buckets that wait for more replicas do not delay others.
+ * For logs whose leader commits alone (`LogCore.primary`), holds replies back until as many replicas as the bucket requires have
+ * the data that the replies reveal. Entries are applied in the meantime, so buckets that wait for more replicas do not delay
+ * others.
  *
  * Invariants:
- * - a write is answered when as many replicas as its bucket demands have it, and never earlier;
- * - a read is answered when the next leader is certain to have the data that it shows;
- * - requests that are still waiting when leadership ends are given back, because the next leader may lack their entries.
+ * - a write is answered when as many replicas as its bucket requires have it, and never earlier;
+ * - a read is answered when the next leader is certain to have the data that it returns;
+ * - requests that are still waiting when leadership ends are rejected, because the next leader may lack their entries.
  */
 import type { LogStatus, PrimaryLog } from '../../protocol/log-core.js';
 import { witnessesOf } from '../../protocol/primary/state.js';
@@ -16,11 +17,11 @@ export interface AnswerGateOptions {
   readonly log: Pick<PrimaryLog, 'storedIndex'>;
   /** Returns the number of replicas for which a write to this bucket waits. */
   readonly replicasAwaited: (bucketId: number) => number;
-  /** Number of replicas that must have the data that a read shows. */
+  /** Number of replicas that must have the data that a read returns. */
   readonly replicasToRead: 0 | 1;
 }
 
-/** How long writes wait for replicas that are away. Later ones are refused at once. */
+/** Once the required replicas have been unreachable for this long, new writes are rejected instead of waiting for them. */
 const PATIENCE_MS = 2000;
 
 interface HeldAnswer {
@@ -31,13 +32,13 @@ interface HeldAnswer {
 
 export class AnswerGate {
   readonly #options: AnswerGateOptions;
-  /** Held answers by the number of replicas for which they wait. */
+  /** Held replies, keyed by the number of replicas for which they wait. */
   readonly #held = new Map<number, HeldAnswer[]>();
   /** Entries up to this index are from before this node led. Any of them may have changed any bucket. */
   #inheritedIndex = 0;
   /** For each bucket, the last entry that changed it. */
   readonly #changed = new Map<number, number>();
-  /** At each position, the time since when at most this number of replicas has been reachable; undefined: more are reachable now. */
+  /** Element n is the time since which at most n replicas have been reachable, or undefined if more are reachable now. */
   #fewerSinceMs: (number | undefined)[] = [];
   #nowMs = 0;
 
@@ -88,7 +89,7 @@ export class AnswerGate {
     );
   }
 
-  /** Answers a read of the present state, as soon as enough replicas have that state. */
+  /** Answers a read of the current state, as soon as enough replicas have that state. */
   answerRead(request: PendingRequest, reply: Reply): void {
     const index = Math.max(this.#inheritedIndex, this.#changed.get(request.bucketId) ?? 0);
     const { replicasAwaited, replicasToRead } = this.#options;
@@ -110,7 +111,7 @@ export class AnswerGate {
     else held.push({ index, request, reply });
   }
 
-  /** Sends answers for which enough replicas have the data by now. */
+  /** Sends the replies whose data enough replicas have by now. */
   release(): void {
     for (const [replicas, held] of this.#held) {
       const storedIndex = this.#options.log.storedIndex(replicas);

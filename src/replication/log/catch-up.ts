@@ -1,6 +1,6 @@
 /**
- * Determines whether a replica is up to date with its group. Until it is, the group cannot lose another member as safely as
- * before this one was away.
+ * Determines whether a replica is up to date with its group. Until it is, the group has not regained the fault tolerance that it
+ * had before this member was away.
  *
  * A read barrier proves it in the same way for every protocol. When it passes, this replica's state shows everything that was
  * acknowledged when the barrier was requested. The time in between is the delay of the replica.
@@ -8,16 +8,22 @@
  * Invariants:
  * - a replica that has just started, has no state or had no leader for long is not up to date until a barrier has passed;
  * - a replica that is up to date remains so during a short delay, so load alone changes nothing;
- * - an idle group is not asked.
+ * - no barriers are requested while the group is idle.
  */
 import type { Clock } from '../../env/env.js';
 import type { Barrier } from './pending-reads.js';
 
-/** Half the time that requests wait. So they would still be answered if the group needed this member for its majority now. */
+/**
+ * The maximum lag of a replica that counts as caught up. It is half the request timeout, so requests would still be answered if
+ * the group needed this member for its majority now.
+ */
 const MOST_LATE_MS = 5000;
-/** Under high load all members may be late, and clients must not be sent away from all of them. */
+/**
+ * A replica stops counting as up to date only after lagging this long. Under high load all members may lag, and clients must not
+ * be sent away from all of them.
+ */
 const LATE_FOR_LONG_MS = 30_000;
-/** A group that had no leader for a shorter time has decided little in the meantime. */
+/** A replica that knew no leader for less than this time has missed little in the meantime. */
 const LEADERLESS_FOR_LONG_MS = 1000;
 const ASK_EVERY_MS = 5000;
 const ASK_AGAIN_MS = 100;
@@ -28,10 +34,10 @@ export class CatchUp implements Barrier {
   #isAsking = false;
   #askedAtMs = 0;
   #nextAskMs = 0;
-  /** The applied index at the request of the last barrier that has passed. */
+  /** The applied index at the time when the last successful barrier was requested. */
   #confirmedIndex = -1;
   #askedIndex = -1;
-  /** Time since when barriers are requested but none has passed. */
+  /** When the oldest barrier request since the last successful one was made. */
   #unconfirmedSinceMs: number | undefined;
   #leaderlessSinceMs: number | undefined;
 

@@ -2,9 +2,9 @@
  * Collects commands for a group's log into batches. Each batch becomes an entry, and is remembered until that entry is applied.
  *
  * Invariants:
- * - commands enter the log in the order in which they were collected. While a batch waits for room in the log, no later one is
+ * - commands enter the log in the order in which they were collected. While a batch waits for capacity in the log, no later one is
  *   proposed;
- * - a batch has the group's time at its proposal. If there was no room, it gets the time of the later attempt;
+ * - a batch has the group's time at its proposal. If the log had no capacity, it gets the time of the later attempt;
  * - from level 2 on, a script and all commands behind it wait in a queue (`script-queue.ts`). An entry with the effects of scripts
  *   keeps the time of its trial, and nothing else is proposed until it is applied;
  * - at level 1 all replicas run the scripts of an entry without a pause, so together they take little longer than a single one may
@@ -44,7 +44,7 @@ interface GatheredBatch {
   readonly tried?: readonly LoggedCommand[] | undefined;
 }
 
-/** A batch without room in the log until other entries are committed. */
+/** A batch that the log cannot accept until other entries are committed. */
 interface DelayedBatch extends GatheredBatch {
   readonly payload: Buffer;
 }
@@ -66,7 +66,7 @@ export interface BatchingReplica extends ScriptReplica {
   };
 }
 
-/** What decides when batches may enter the log, and what else follows from them. */
+/** The components that decide when batches may enter the log, or that must be told what became of them. */
 export interface BatchParts {
   readonly time: Pick<LogTime, 'mayStamp' | 'stamp'>;
   readonly level: Pick<NodeLevel, 'inUse'>;
@@ -88,13 +88,13 @@ export class CommandBatches {
   /** Waiting batches in their order. New batches are proposed after these. */
   #delayed: DelayedBatch[] = [];
   #delayedBytes = 0;
-  /** State of the turn for a large batch. */
+  /** Whether a large batch is waiting for admission to the log (`large-turns.ts`), or has been admitted. */
   #turn: 'awaited' | 'come' | undefined;
   /** Proposed batches that are not applied yet, in their order. */
   #proposed: ProposedBatch[] = [];
   #nextProposed = 0;
   readonly #queue: ScriptQueue;
-  /** Whether an entry from a trial is being built, waits for room, or is not applied yet. */
+  /** Whether an entry from a trial is being built, waits for capacity in the log, or is not applied yet. */
   #isTrialOpen = false;
 
   constructor(replica: BatchingReplica, parts: BatchParts) {
@@ -247,7 +247,7 @@ export class CommandBatches {
     return undefined;
   }
 
-  /** Returns whether a large batch may enter this node's log now. If not, its turn is awaited from now on. */
+  /** Returns whether a large batch may enter this node's log now. If not, queues it for admission. */
   #takeTurn(): boolean {
     if (this.#turn === undefined) {
       this.#turn = 'awaited';
@@ -290,13 +290,14 @@ export class CommandBatches {
   }
 
   /**
-   * A batch costs frames, syncs and turns on every member, regardless of its size. So at most two are in flight, and the second
-   * is sent only when it has as many commands as the first. A few clients then do not wait, and many clients share the cost.
+   * A batch costs frames, syncs and loop iterations on every member, regardless of its size. So at most two are in flight, and
+   * the second is sent only when it has as many commands as the first. A few clients then do not wait, and many clients share the
+   * cost.
    */
   #isDue(nowMs: number): boolean {
     const { time, hold } = this.#parts;
     const { commandCount, isFull } = this.#builder;
-    // There is no room for more commands. The cut is given up, and the backup tries again.
+    // The batch cannot take more commands, so the write hold is abandoned without a cut, and the backup retries.
     if (isFull) hold.end();
     if (commandCount === 0 || isFull) return isFull;
     if (!time.mayStamp(nowMs) || hold.isHolding(nowMs)) return false;
@@ -312,13 +313,16 @@ export class CommandBatches {
     this.#proposed.push({ ...nothing, index, term, cut });
   }
 
-  /** Returns the batch that has become this entry; undefined: the entry comes from another member. */
+  /** Returns the batch that has become this entry, or undefined if the entry comes from another member. */
   of({ index, term }: LogEntry): ProposedBatch | undefined {
     const batch = this.#proposed[this.#nextProposed];
     return batch?.index === index && batch.term === term ? batch : undefined;
   }
 
-  /** Records that the batch of an entry has been applied, and how long that took. It completes the replies that only this node has. */
+  /**
+   * Records that the batch of an entry has been applied, and how long that took. Also fills in the script replies that were not
+   * logged and that only this node has.
+   */
   applied({ hasScripts, requests, upkeep, tried }: ProposedBatch, replies: Reply[], tookMs: number): void {
     if (upkeep !== undefined) this.#parts.upkeep.settle(upkeep);
     if (hasScripts) this.#costs.note(requests, tookMs);
@@ -342,7 +346,7 @@ export class CommandBatches {
 
   /**
    * Forgets all batches, because as far as this member knows none of them can still enter the log. Returns a function that
-   * refuses their requests.
+   * rejects their requests.
    */
   clear(): () => void {
     const batches = this.#proposed.slice(this.#nextProposed);

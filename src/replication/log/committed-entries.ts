@@ -33,12 +33,12 @@ export class CommittedEntries {
     return this.#entries[this.#next];
   }
 
-  /** The next entry counts as applied. */
+  /** Marks the next entry as applied. */
   take(): void {
     this.#next++;
   }
 
-  /** Reads the next portion from the log if there is no entry in memory. Returns whether there is one. */
+  /** Reads the next entries from the log if none is left in memory. Returns whether it read any. */
   refill(appliedIndex: number): boolean {
     if (this.#next < this.#entries.length) return false;
     this.#entries = NONE;

@@ -1,15 +1,15 @@
 /**
  * A replica of a group that holds keys. It answers commands when their entries have been applied (`command-batches.ts`), and
- * reads when their barriers have passed, with at most one barrier in each turn.
+ * reads when their barriers have passed, with at most one barrier in each loop iteration.
  *
  * Source: Raft thesis 6.4 (read index).
  *
  * Invariants:
  * - a group's log opens a bucket before any command uses it (`log-buckets.ts`);
- * - reads that were collected before a write of the same turn are registered before it is proposed;
+ * - reads that were collected before a write of the same loop iteration are registered before it is proposed;
  * - expiry follows the time in the log. If a read meets a key that has expired by now (`log-time.ts`) but not as of the last
  *   entry, the read itself goes through the log;
- * - the leader decides which keys are removed from a bucket with limits before the writes that need the room, and this decision
+ * - the leader decides which keys are removed from a bucket with limits before the writes that need the space, and this decision
  *   is in the log (`retention-upkeep.ts`).
  */
 
@@ -84,7 +84,7 @@ export interface DataReplicaHost extends ReplicaHost {
 /** An entry that raises the level of an idle log is proposed again after this time, in case it was lost. */
 const RAISE_AGAIN_MS = 1000;
 
-/** Where all members propose, they leave that to the leader for this time after a script. */
+/** In protocols where all members propose, they leave proposing to the leader for this long after a script. */
 const VIA_LEADER_MS = 10_000;
 
 const DENY = registeredCommand('quoin.deny');
@@ -119,7 +119,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   #haveSlotsChanged = false;
   #nextRaiseMs = 0;
   #lastScriptMs = Number.NEGATIVE_INFINITY;
-  /** The state as of this entry showed everything that was acknowledged until then. */
+  /** The state at `index` contains every write that was acknowledged before the recorded time. */
   #confirmed = { index: 0, atMs: Number.NEGATIVE_INFINITY, atWallMs: 0 };
 
   constructor(host: DataReplicaHost, start: ReplicaStart, machine: GroupStateMachine) {
@@ -198,7 +198,10 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
       .map((member) => memberIds.nodeOf(member));
   }
 
-  /** This leader and most members with data. In a group that continues although one is away, those that are connected suffice. */
+  /**
+   * Returns whether `holders` are enough to keep data safe: this leader and a majority of the members with data. In a group that
+   * continues although one is away, the connected ones suffice.
+   */
   keepsSafe(holders: ReadonlySet<NodeId>): boolean {
     const { peers, self } = this.host;
     const voterCount = this.status().configuration.voters.length;
@@ -213,7 +216,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     return holders.has(self) && held >= needed;
   }
 
-  /** Handles a message about moving slots, of another group's leader or of a member of this group. */
+  /** Handles a slot migration message from another group's leader or from a member of this group. */
   receiveSlots(from: NodeId, kind: MessageKind, body: Buffer): void {
     if (kind === MESSAGE.slotsComing) {
       if (!this.failed) this.guard(() => this.#slotIntake.ordered(from, decode(SLOT_ORDER, body)));
@@ -225,14 +228,14 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   /**
-   * Lets slots that cannot be read here, or have wrong content, be copied from other members. Until then requests for them are
-   * served elsewhere, or wait. Returns false when this replica is the only one.
+   * Requests copies from other members of slots that are unreadable or have wrong content here. Until they arrive, requests for
+   * them are served elsewhere, or wait. Returns false when this replica is the only one.
    */
   repairSlots(slots: Iterable<number>): boolean {
     return this.slotFetcher.repair(slots);
   }
 
-  /** One of `SLOT_TRANSFER_KINDS`. */
+  /** Handles a message of one of the `SLOT_TRANSFER_KINDS`. */
   receiveSlotTransfer(from: NodeId, kind: MessageKind, body: Buffer): void {
     if (this.failed) return;
     this.guard(() => {
@@ -310,7 +313,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     return this.leading && this.#mayMoveSlots;
   }
 
-  /** Whether this leader has applied the entries that it took over. Some of them may concern slots. */
+  /** Whether this leader has applied the entries that it inherited from earlier leaders. Some of them may concern slots. */
   get #mayMoveSlots(): boolean {
     return this.#slotWitnesses.isApplied(this.appliedIndex);
   }
@@ -325,23 +328,26 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.host.slots.slotsChanged();
   }
 
-  /** Called when a replica of this node has applied an entry about slots, which may be coming here. */
+  /** Called when a replica of this node has applied an entry about slots, which may be migrating to this group. */
   followSlots(): void {
     if (this.isReady) this.guard(() => this.#slotIntake.tick(this.host.env.clock.monotonicMs()));
   }
 
   proposeSlots(payload: Buffer): boolean {
     const nowMs = this.host.env.clock.monotonicMs();
-    // The cut will be requested again.
+    // Nothing is proposed while writes are held for a cut; the caller retries.
     if (this.#hold.isHolding(nowMs)) return false;
-    // Slots that arrive may have records of the cluster's level.
+    // Incoming slots may contain records that need the cluster's level, so the log is raised to it first.
     if (isSlotEntry(payload) && !this.#raiseLevel(nowMs)) return false;
     const { accepted } = this.core.propose(payload, nowMs);
     this.host.pump.markDirty(this);
     return accepted;
   }
 
-  /** Proposes the entry that raises the log to the level of this node, unless it is there. False: that is not possible now. */
+  /**
+   * Proposes the entry that raises the log to the level of this node, unless it has that level already. Returns false if that is
+   * not possible now.
+   */
   #raiseLevel(nowMs: number): boolean {
     const { inUse } = this.host.level;
     if (this.machine.level >= inUse) return true;
@@ -354,7 +360,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     if (this.#time.mayStamp(nowMs)) this.proposeSlots(encodeTick(this.#time.stamp(nowMs)));
   }
 
-  /** Proposes nothing for some time (`write-hold.ts`). Returns false when that is not possible at present. */
+  /** Stops proposing for `forMs` (`write-hold.ts`). Returns false if that is not possible now. */
   holdWrites(name: string, forMs: number): boolean {
     const nowMs = this.host.env.clock.monotonicMs();
     if (!this.leading || this.failed || this.stateMissing || !this.#time.mayStamp(nowMs)) return false;
@@ -400,7 +406,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
 
   get isLogApplied(): boolean {
     if (!this.isReady) return false;
-    // Where all members propose, the log never stands still. The guard of the entry finds out what came in between.
+    // Where all members propose, the log is never idle. The entry's guard detects any changes that came in between.
     return this.core.shared === undefined ? this.status().lastIndex <= this.appliedIndex : !this.applyBacklog;
   }
 
@@ -421,7 +427,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     return this.#batches.sizeBytes + this.groupLog.payloadBytesAfter(this.appliedIndex);
   }
 
-  /** Accepts a request for the log. It is answered later, or given back. */
+  /** Accepts a request for the log. It is answered or rejected later. */
   enqueue(asked: PendingRequest): void {
     if (!this.accepts) {
       asked.refuse('not-leader');
@@ -466,7 +472,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     return this.#aheadOfCluster.of(Math.floor(aheadMs));
   }
 
-  /** Clients specify times of day by a wall clock, while keys expire by the time of this log. */
+  /** Translates absolute times in the request: clients specify them by a wall clock, while keys expire by the time of this log. */
   #onLogTime(request: PendingRequest): PendingRequest {
     const { definition, args } = request;
     if (!concernsTimes(definition, args)) return request;
@@ -500,7 +506,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.enqueueFollowerRead(new TranslatedRequest(asked, { definition, args, restore }));
   }
 
-  /** Answers from the present state of this replica, regardless of its age. */
+  /** Answers from the current state of this replica, regardless of its age. */
   readStale(asked: PendingRequest): void {
     if (this.failed || this.stateMissing || !this.machine.buckets.has(asked.bucketId)) {
       asked.refuse('not-leader');
@@ -676,7 +682,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.machine.reset();
   }
 
-  /** Snapshots do not contain the arrival of a slot that is in progress. */
+  /** The state is withheld while slots are arriving, because snapshots do not contain an import in progress. */
   override get isStateWithheld(): boolean {
     return this.machine.slotArrivals.current !== undefined;
   }
@@ -731,7 +737,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.addControl(bucketId, definition, expiryArguments(keys, places));
   }
 
-  /** The next entry carries the source of this script. */
+  /** Queues a script again whose source was forgotten, so that the next entry carries the source. */
   #takeAgain(request: PendingRequest): void {
     if (this.accepts) this.#takeForLog(request);
     else request.refuse('not-leader');
@@ -762,7 +768,10 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.#addToLog(request, request.definition, request.args);
   }
 
-  /** Gives the state machine the time at which keys are used now. Returns for how long this node has led, or -1 when it does not lead. */
+  /**
+   * Tells the state machine the time to record for key accesses. Returns for how long this node has led, or -1 when it does not
+   * lead.
+   */
   #noteUseTime(): number {
     const nowMs = this.host.env.clock.monotonicMs();
     if (!this.leading) {

@@ -4,7 +4,7 @@
  * Invariants:
  * - the commands keep their order, and each gets the position in the entry with which it was tried;
  * - every write before a script was either tried, or replaced by a placeholder that changes nothing;
- * - only the trial runs under the watchdog. An interruption leaves the lists of this class in a state that they could have had.
+ * - only the trial runs under the watchdog. An interruption leaves the lists of this class in a consistent state.
  */
 import { LIMITS } from '../../base/limits.js';
 import { firstKeyIn } from '../../store/command-keys.js';
@@ -30,7 +30,7 @@ const STALLED = ErrorReply.of(
 export interface QueuedCommand extends BucketCommand {
   /** A command that the node proposes itself has no request. */
   readonly request: PendingRequest | undefined;
-  /** The memory that is reserved for the command, until it is applied or given back. */
+  /** The memory that is reserved for the command, until it is applied or rejected. */
   upkeep: BatchUpkeep | undefined;
   readonly sizeBytes: number;
   readonly hasScript: boolean;
@@ -88,7 +88,7 @@ export class EntryTrial {
     });
     if (outcome !== 'done') this.#interrupted(commands[this.count], outcome === 'hung');
     this.#trial.finish();
-    // No script depends on the commands behind the last one.
+    // The commands after the last script need no trial, because no script depends on them.
     if (this.count === scriptsEnd) this.logged.push(...commands.slice(scriptsEnd).map(asLogged));
   }
 

@@ -27,7 +27,7 @@ import { logNumberOf } from './log-protocol.js';
 import { PRIMARY } from './primary-protocol.js';
 import type { ReplicatedLogs } from './replicated-logs.js';
 
-/** Orders and answers about the log whose number the message contains. */
+/** Commands and responses about the log whose number the message contains. */
 type FailoverMessage =
   /** Makes the receiver the primary. */
   | { readonly kind: 'lead' }
@@ -65,7 +65,7 @@ export interface FailoversHost {
 export class Failovers implements MessageReceiver {
   readonly messageKinds = [MESSAGE.failover];
   readonly #host: FailoversHost;
-  /** The reported ends of logs, by log and member; undefined: the member has no state. */
+  /** The log ends that were reported, by log and member. Undefined means that the member has no state. */
   readonly #ends = new Map<number, Map<NodeId, LastEntry | undefined>>();
   #nextLookMs = 0;
 
@@ -73,7 +73,10 @@ export class Failovers implements MessageReceiver {
     this.#host = host;
   }
 
-  /** Returns the primary of a group, as far as this node knows; undefined: there is none, or no bucket has a primary. */
+  /**
+   * Returns the primary of a group as far as this node knows. Returns undefined if there is none, or if no bucket uses primary
+   * replication.
+   */
   primaryOf(group: number): NodeId | undefined {
     return this.#host.leaders.of(logNumberOf(PRIMARY, group));
   }
@@ -115,7 +118,7 @@ export class Failovers implements MessageReceiver {
       const log = logNumberOf(PRIMARY, group.id);
       const replica = this.#host.logs.data(log);
       const heirs = replica === undefined || replica.failed ? undefined : replica.inquiry.heirs;
-      // An order in progress takes precedence.
+      // A failover that an operator has ordered takes precedence while it is in progress.
       if (heirs !== undefined && !this.#ends.has(log)) void this.#succeed(log, heirs);
     }
   }
@@ -221,7 +224,7 @@ export class Failovers implements MessageReceiver {
   }
 }
 
-/** All nodes with the same answers choose the same member, regardless of the order in which the answers arrived. */
+/** All nodes with the same responses choose the same member, regardless of the order in which the responses arrived. */
 function mostUpToDate(ends: ReadonlyMap<NodeId, LastEntry | undefined>): NodeId | undefined {
   const known = [...ends].flatMap(([node, end]) => (end === undefined ? [] : [{ node, ...end }]));
   const [best] = known.sort((a, b) => b.term - a.term || b.index - a.index || (a.node < b.node ? -1 : 1));

@@ -1,15 +1,15 @@
 /**
- * Keeps the order of the requests that peers forward. When this node gives a request back (because it no longer leads, or does
- * not know the bucket yet), later ones may already be in transit. When they arrive this node may lead again, and if it accepted
- * them they would overtake the first. So every later request is given back too, until the first one has arrived again or is known
- * to be answered.
+ * Keeps the order of the requests that peers forward. When this node rejects a request (because it no longer leads, or does not
+ * know the bucket yet), later ones may already be in transit. When they arrive this node may lead again, and if it accepted them
+ * they would overtake the first. So every later request is rejected too, until the first one has been retried or is known to be
+ * answered.
  *
- * Invariant: among the requests of one process to one log, none is accepted while one with a lower sequence number
- * still has to be repeated.
+ * Invariant: among the requests of one process to one log, none is accepted while one with a lower sequence number still has to
+ * be retried.
  */
 import type { NodeId } from '../../protocol/log-core.js';
 
-/** Sequence numbers that were given back and have not arrived again, in ascending order from `head` on. */
+/** Sequence numbers that were rejected and have not been retried, in ascending order from `head` on. */
 interface GivenBack {
   sequences: number[];
   head: number;
@@ -38,7 +38,7 @@ export class ForwardGate {
     return true;
   }
 
-  /** Records that a request of a peer was given back. */
+  /** Records that a request of a peer was rejected and will be retried. */
   gaveBack(from: NodeId, boot: string, logNumber: number, sequence: number): void {
     let peer = this.#peers.get(from);
     if (peer?.boot !== boot) {
@@ -51,7 +51,7 @@ export class ForwardGate {
       return;
     }
     const { sequences } = given;
-    // The place is almost always at the end, because requests are given back in the order in which they arrived.
+    // The insertion point is almost always at the end, because requests are rejected in the order in which they arrived.
     let at = sequences.length;
     while (at > given.head && sequences[at - 1]! > sequence) at--;
     if (at === given.head || sequences[at - 1] !== sequence) sequences.splice(at, 0, sequence);

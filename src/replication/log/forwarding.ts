@@ -8,8 +8,8 @@
  * Integers are varints. Without a session of the client, the request belongs to the session of the sending process and this group
  * (`route-session.ts`), and the route sequence is the sequence number in that session.
  *
- * Invariant: only the process that has asked accepts an answer. A new process of the same node counts its requests from 1 again,
- * and the answering node may not know of it yet. So every answer names the process for which it is intended (`bootTag`).
+ * Invariant: only the process that sent a request accepts its reply. A new process of the same node counts its requests from 1
+ * again, and the replying node may not know of it yet. So every reply names the process for which it is intended (`bootTag`).
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
@@ -28,12 +28,12 @@ import type { RouteSessions } from './route-session.js';
 
 const FLAG_THROUGH_LOG = 1;
 const FLAG_OWN_SESSION = 2;
-/** The sender understands answers that refer to a previous string. */
+/** The sender can decode replies that refer back to a previous string. */
 const FLAG_KNOWS_REPEATS = 4;
 const FLAG_SLOTS_TAG = 8;
 const FLAG_OTHER_CLOCK = 16;
 
-/** Numbers are only ever added. 0 is an answer. */
+/** The status code of each rejection. Codes are only ever added; 0 is a normal reply. */
 const STATUS_OF: Readonly<Record<Refusal, number>> = {
   'not-leader': 1,
   'leadership-lost': 2,
@@ -44,7 +44,7 @@ const STATUS_OF: Readonly<Record<Refusal, number>> = {
   'no-room': 7,
   'no-replicas': 8,
 };
-/** There is no answer yet, because a number of bytes has to be written or sent first. */
+/** The status of an interim reply: the final one has to wait until a number of bytes has been written or sent. */
 const STATUS_WAITS = 9;
 const REFUSAL_OF: readonly (Refusal | undefined)[] = [
   undefined,
@@ -61,7 +61,7 @@ const REFUSAL_OF: readonly (Refusal | undefined)[] = [
 export interface ForwardedRequest {
   readonly sequence: number;
   readonly acknowledgedBelow: number;
-  /** `PendingRequest.clientBehindMs`. */
+  /** See `PendingRequest.clientBehindMs`. */
   readonly clientBehindMs: number;
   readonly throughLog: boolean;
   readonly session: SessionStamp | undefined;
@@ -110,7 +110,7 @@ function readSession(reader: ByteReader): string {
 /** State that all requests from peers share. */
 export interface RemoteRequestHost {
   readonly peers: PeerHub;
-  /** The kind of the messages that contain the answers. */
+  /** The message kind for replies. */
   readonly answerKind: MessageKind;
   readonly gate: ForwardGate;
   readonly sessions: RouteSessions;
@@ -118,7 +118,7 @@ export interface RemoteRequestHost {
   readonly largeInHand: Set<string>;
 }
 
-/** A request from a peer, which is held until it is answered or given back. The answer is sent with the next frame. */
+/** A request from a peer, which is held until it is answered or rejected. The reply is sent with the next frame. */
 export class RemoteRequest implements PendingRequest {
   readonly definition: CommandDefinition;
   readonly bucketId: number;
@@ -135,15 +135,15 @@ export class RemoteRequest implements PendingRequest {
   readonly #sequence: number;
   readonly #gate: ForwardGate;
   readonly #knowsRepeats: boolean;
-  /** False: the request follows one that was given back, and must be given back too. */
+  /** False if the request follows one that was rejected, and so must be rejected too. */
   readonly isAdmitted: boolean;
   /**
    * Whether a large request that is still in progress here has arrived again, because its sender cannot know how much a broken
-   * link has lost. The answer to the first copy is enough, and a second copy would need as much memory again.
+   * link has lost. The reply to the first copy is enough, and a second copy would need as much memory again.
    */
   readonly isRepeat: boolean;
   readonly #largeInHand: Set<string>;
-  /** Empty for a small request. */
+  /** This request's key in `largeInHand`; empty for a small request. */
   readonly #nameInHand: string;
 
   constructor(host: RemoteRequestHost, from: NodeId, logNumber: number, body: Buffer) {
@@ -190,8 +190,8 @@ export class RemoteRequest implements PendingRequest {
 
   answer(reply: Reply): void {
     if (this.#nameInHand !== '') this.#largeInHand.delete(this.#nameInHand);
-    // If the queue dropped the answer, it would be requested again, and the queue would become even longer. There is always room
-    // for a short answer.
+    // A long reply to a read is not added to a full queue: if the queue dropped it, the read would be retried and the queue would
+    // grow further. Short replies are always accepted.
     if (
       !this.definition.isWrite &&
       this.#peers.queuedBytes(this.#from) > LIMITS.maxPeerAnswerBytes &&
@@ -207,7 +207,7 @@ export class RemoteRequest implements PendingRequest {
     const writer = this.#begin(0);
     if (writer === undefined) return;
     writeReply(writer, reply);
-    // Each answer names its request, so small ones need not wait for large ones.
+    // Each reply identifies its request, so small ones need not wait for large ones.
     this.#peers.endMessage(this.#from, false);
   }
 
@@ -220,14 +220,14 @@ export class RemoteRequest implements PendingRequest {
       this.answer(ANSWER_TOO_LARGE);
       return;
     }
-    // Without this message the sender would ask again during the transfer of the answer, and the same bytes would be queued twice.
+    // Without this message the sender would retry while the reply is in transit, and the same bytes would be queued twice.
     let answerBytes = 0;
     for (const part of parts) answerBytes += part.length;
     this.tellBacklog(this.#peers.queuedBytes(this.#from) + answerBytes);
     this.#peers.sendLarge(this.#from, this.#answerKind, this.#logNumber, parts, false);
   }
 
-  /** Tells the sender that the request was accepted, but its answer waits for this number of bytes to be written or sent. */
+  /** Tells the sender that the request was accepted, but its reply waits for this number of bytes to be written or sent. */
   tellBacklog(backlogBytes: number): void {
     const writer = this.#begin(STATUS_WAITS);
     if (writer === undefined) return;
@@ -250,7 +250,7 @@ export class RemoteRequest implements PendingRequest {
     return writer;
   }
 
-  /** A restarted peer no longer waits for answers. */
+  /** Whether the peer still waits for the reply, which it does not after a restart. */
   get #isAwaited(): boolean {
     return this.#peers.bootOf(this.#from) === this.#boot;
   }
@@ -265,13 +265,13 @@ export class RemoteRequest implements PendingRequest {
 export interface ForwardedReply {
   readonly sequence: number;
   readonly refusal: Refusal | undefined;
-  /** Present unless the request was refused. */
+  /** Null if the request was rejected. */
   readonly reply: Reply;
-  /** There is no answer yet, because this number of bytes has to be written or sent first. */
+  /** Set in an interim reply: the number of bytes that have to be written or sent before the final one. */
   readonly backlogBytes?: number;
 }
 
-/** Returns undefined for an answer to a request of an earlier process of this node. `boot` is the id of the present one. */
+/** Returns undefined for a reply to a request of an earlier process of this node. `boot` is the id of the current process. */
 export function decodeForwardedReply(body: Buffer, boot: string): ForwardedReply | undefined {
   const reader = new ByteReader(body);
   if (reader.u32() !== bootTagOf(boot)) return undefined;

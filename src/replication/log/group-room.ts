@@ -1,4 +1,7 @@
-/** Decides whether a group's leader accepts writes that make stored data grow. A majority of its members must have room for them. */
+/**
+ * Decides whether a group's leader accepts writes that make stored data grow. A majority of its members must have disk space for
+ * them.
+ */
 import { LARGE_WRITE_BYTES, needsRoom } from '../disk-room.js';
 import type { PendingRequest } from './pending.js';
 import type { Replica } from './replica.js';
@@ -27,7 +30,7 @@ export class GroupRoom {
   }
 
   /**
-   * Members that are away do not count as having room. As long as no disk is full, that is no reason to refuse writes, because
+   * Unreachable members do not count as having space. As long as no disk is full, that is no reason to reject writes, because
    * these members may return soon.
    */
   #hasMajority(): boolean {

@@ -33,7 +33,7 @@ export interface LogView {
 export interface GroupStatus extends LogView {
   readonly group: number;
   readonly members: readonly NodeId[];
-  /** The group's logs for buckets of other replications. Absent: there are no such buckets. */
+  /** The group's logs for buckets with other replication protocols; absent if there are no such buckets. */
   readonly furtherLogs?: readonly (LogView & { readonly replication: string })[];
 }
 

@@ -1,10 +1,10 @@
 /**
- * Messages with large entries wait here for their turn to enter the log (`WriteAheadLog.awaitTurn`). Votes and heartbeats
+ * Messages with large entries wait here until they are admitted to the log (`WriteAheadLog.awaitTurn`). Votes and heartbeats
  * overtake them.
  *
  * Invariants:
  * - messages of one sender that must arrive in order do so;
- * - the size of the waiting messages is limited. Further ones are lost, as any message may be.
+ * - the size of the waiting messages is limited. Further ones are dropped, which the protocols tolerate.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { WriteAheadLog } from '../../log/types.js';
@@ -22,7 +22,7 @@ interface HeldMessage {
 export interface HeldMessagesOptions {
   readonly log: Pick<WriteAheadLog, 'awaitTurn'>;
   readonly protocol: Pick<LogProtocol, 'isOrdered' | 'isHeartbeat'>;
-  /** Called when it is the message's turn. */
+  /** Called when the message is admitted. */
   readonly step: (from: NodeId, message: LogMessage) => void;
 }
 
@@ -38,7 +38,7 @@ export class HeldMessages {
     this.#options = options;
   }
 
-  /** Returns true when the message waits for its turn or is lost. */
+  /** Returns true if the message was queued or dropped, and false if the caller should process it now. */
   takes(from: NodeId, message: LogMessage, sizeBytes: number): boolean {
     const { log, protocol } = this.#options;
     const held = this.#held.get(from);

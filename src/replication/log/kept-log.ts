@@ -7,10 +7,10 @@
  * because a node that receives a snapshot gives up its previous state, and if the sender were lost in the meantime no node would
  * have one.
  *
- * A data node that is away for days must not fill the disks. Beyond `LIMITS.keptLogBytes`, only data nodes count that send
- * reports and have a state. Together with any one of them, the log replica still has everything. The absent node needs a snapshot
- * from them when it returns. Until it has that, the loss of the last of them loses data, as in a group of the same number of data
- * nodes without log replicas.
+ * A data node that is away for days must not fill the disks. Beyond `LIMITS.keptLogBytes`, entries are kept only for data nodes
+ * that send reports and have a state. Together with any one of them, the log replica still has everything. The absent node needs
+ * a snapshot from them when it returns. Until it has that, the loss of the last of them loses data, as in a group of the same
+ * number of data nodes without log replicas.
  */
 import { ByteReader } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
@@ -52,7 +52,7 @@ export class KeptLog {
     this.#host = host;
   }
 
-  /** Records a data node's report up to which index its state is durable; 0: it has no state. */
+  /** Records a data node's report of the index up to which its state is durable. 0 means that it has no state. */
   reported(node: NodeId, body: Buffer): void {
     const durableIndex = new ByteReader(body).varint();
     const { env, memberIds } = this.#host;

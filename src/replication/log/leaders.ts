@@ -1,18 +1,18 @@
 /**
  * The leaders of all logs of all groups, by the numbers of the logs (`logNumberOf`), as far as this node knows. Members of a
  * group learn them from the protocol itself. Other nodes learn them from the leaders, which announce themselves when they are
- * elected, when a link opens, and once a second. A leader that is gone is forgotten: by members when their protocol misses it,
- * and by other nodes while it cannot be reached or when it no longer names the log.
+ * elected, when a link opens, and once a second. A leader that is gone is forgotten: by members when their protocol times out on
+ * it, and by other nodes while it cannot be reached or when it no longer names the log.
  *
  * The same announcements contain each node's report of its time (`protocol/time`). They are the first messages on a new link, so
  * a node that has just started knows the time of its peers before it can win an election.
  *
  * Invariants:
- * - while a leader is known, news of an older term never replaces it. Without a known leader all news count: terms may start from
- *   1 again when all members of a group have restarted (`mencius/presence.ts`), and a node that waited for a later term would
- *   never learn of the leader;
- * - listeners are not informed when a leader is missed within its term, because requests to it may still be answered. Requests
- *   move when a later term has a leader.
+ * - while a leader is known, an announcement with an older term never replaces it. Without a known leader every announcement
+ *   counts: terms may start from 1 again when all members of a group have restarted (`mencius/presence.ts`), and a node that
+ *   waited for a later term would never learn of the leader;
+ * - listeners are not informed when contact with a leader is lost within its term, because requests to it may still be answered.
+ *   Requests move when a later term has a leader.
  */
 import { type Codec, decode, listOf, record, varint } from '../../base/codec.js';
 import type { Logger } from '../../base/logger.js';
@@ -38,7 +38,10 @@ const announcement: Codec<Announcement> = record({
 });
 
 const ANNOUNCE_INTERVAL_MS = 1000;
-/** A report may be lost, and a node that has not agreed on the time with others waits for their reports. */
+/**
+ * The shorter announcement interval of a node that has not yet agreed on the time with others. It waits for their reports, which
+ * may be lost.
+ */
 const ASK_INTERVAL_MS = 100;
 
 export interface LeadersOptions {
@@ -62,7 +65,7 @@ export class Leaders {
   /** Number of elections that this node has won since its start. */
   elections = 0;
   readonly #known = new Map<number, { readonly leader: NodeId | undefined; readonly term: number }>();
-  /** The same information by leader, because every node announces the logs that it leads to every other node each second. */
+  /** The same information indexed by leader, because every node announces the logs that it leads to every other node each second. */
   readonly #ledBy = new Map<NodeId, Set<number>>();
   readonly #options: LeadersOptions;
   readonly #listeners: LeaderListener[] = [];
@@ -100,7 +103,7 @@ export class Leaders {
     if (leader === self) this.announceSoon();
   }
 
-  /** Handles news from a node that may be behind. */
+  /** Handles leader information from a node that may be out of date. */
   #hear(logNumber: number, leader: NodeId | undefined, term: number): void {
     const known = this.#known.get(logNumber);
     const present = this.of(logNumber);

@@ -1,6 +1,6 @@
 /**
- * Determines where the log begins that a log replica receives again: after a snapshot without data, as of the earliest index that
- * the leader's log allows.
+ * Determines where a log replica's log starts when it has to be sent again. The replica gets a snapshot without data, at the
+ * earliest index that the leader's log allows.
  *
  * Invariants:
  * - the log does not begin before the change that admitted the member, because its earlier acknowledgements must not count again;

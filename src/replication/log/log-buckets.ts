@@ -43,14 +43,14 @@ function hasPolicyOf(known: BucketDescription, wanted: BucketDescription): boole
 
 export class LogBuckets {
   readonly #replica: ControlledReplica;
-  /** Buckets whose change this leader has put into the log, but that is not applied yet. */
+  /** Buckets for which this leader has proposed a change that is not applied yet. */
   readonly #changing = new Set<number>();
 
   constructor(replica: ControlledReplica) {
     this.#replica = replica;
   }
 
-  /** Buckets of the present map whose writes are in this log. */
+  /** Buckets of the current map whose writes are in this log. */
   get #wanted(): ReadonlyMap<number, BucketDescription> {
     const { known, protocol } = this.#replica.host;
     return known.bucketsOf(protocol.replication);

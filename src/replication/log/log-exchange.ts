@@ -1,4 +1,4 @@
-/** Messages between members when one of them has lost records of its log: outlines of logs, and entries. */
+/** Messages between members when one of them has lost records of its log: summaries of logs (`LogOutline`), and entries. */
 import {
   buffer,
   type Codec,
@@ -16,16 +16,16 @@ import { QuoinError } from '../../base/errors.js';
 import type { LogEntry, LogReader } from '../../protocol/log-core.js';
 import type { LogOutline, TermSpan } from '../../protocol/raft/log-outline.js';
 
-/** Size limit of the entries in one answer. */
+/** Size limit of the entries in one response. */
 const MAX_GIVEN_BYTES = 4 * 1024 * 1024;
 
-/** `span` asks for entries of one term. Undefined: asks for the outline. */
+/** A request for the entries in `span`, which share one term, or for the log's summary if `span` is undefined. */
 export interface LogWanted {
   readonly id: number;
   readonly span: TermSpan | undefined;
 }
 
-/** The parts of a group's log that one member can give to others. */
+/** The source from which a member serves parts of a group's log to others. */
 export interface LogDonor {
   outline(group: number): LogOutline;
   /** Returns as many entries as fit, but at least one, starting with the first of the span. Returns none if they do not exist here. */
@@ -61,7 +61,7 @@ export const logGiven: Codec<LogGiven> = variants('kind', {
   entries: [2, { id: varint, entries: listOf(record({ index: varint, term: varint, payload: buffer })) }],
 });
 
-/** Answers a member's question from `donor`. */
+/** Answers a member's request from `donor`. */
 export function answerLogWanted(donor: LogDonor, group: number, body: Buffer): Buffer {
   const { id, span } = decode(logWanted, body);
   return encode(
@@ -72,7 +72,7 @@ export function answerLogWanted(donor: LogDonor, group: number, body: Buffer): B
   );
 }
 
-/** Returns the outline of an undamaged log. */
+/** Returns the summary of an undamaged log. */
 export function outlineOf(log: LogReader, term: number): LogOutline {
   const baseIndex = log.firstIndex() - 1;
   const spans: { first: number; last: number; term: number }[] = [];

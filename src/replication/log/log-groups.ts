@@ -64,7 +64,7 @@ export interface MapDecisions {
   /** Reports that the logs of a group have exactly the members that the map of this epoch names. */
   settleGroup(group: number, epoch: number): void;
   readonly slots: {
-    /** Reports that these slots have arrived in their new group, in the logs of these replications. */
+    /** Reports that these slots have arrived in their new group, in the logs of these replication protocols. */
     moved(slots: readonly ArrivedSlots[], replications: readonly string[]): Promise<void>;
   };
 }
@@ -181,7 +181,7 @@ export class LogGroups implements ReplicationRuntime {
 
   /**
    * Recovers this node's replicas, both of groups that started with it and of groups that it has joined since. A node that has
-   * lost its promises has no replicas at first, because it must not vote or acknowledge against an earlier promise.
+   * lost its votes and acknowledged entries has no replicas at first, because it must not contradict them.
    */
   open(map: ClusterMap): void {
     this.follow(map);
@@ -221,7 +221,7 @@ export class LogGroups implements ReplicationRuntime {
   #takenIn(from: NodeId, group: number, body: Buffer): DataReplica | Replica<never> | undefined {
     const map = this.#map;
     const { protocol } = this.host;
-    // A node with an older map may mean the member that this node was before it lost its disk.
+    // A sender with an older map may be addressing the member that this node was before it lost its disk.
     if (map === undefined || this.host.peers.epochOf(from) < map.epoch) return undefined;
     const isKnown = this.#groupsOf(map).some(({ id }) => id === group);
     if (!isKnown || !protocol.isFromLeader(protocol.decode(new ByteReader(body)))) return undefined;
@@ -251,7 +251,7 @@ export class LogGroups implements ReplicationRuntime {
     for (const route of this.routes.values()) route.tick(nowMs);
   }
 
-  /** Heartbeats and elections. */
+  /** Drives heartbeats and elections. */
   beat(nowMs: number): void {
     for (const replica of this.replicas.values()) replica.beat(nowMs);
   }
@@ -503,8 +503,8 @@ export class LogGroups implements ReplicationRuntime {
       wanted: this.#wantedMembers(description),
       standing: isByHand ? description.members.map((node) => this.host.memberIds.memberOf(node)) : undefined,
       restoreHead,
-      // The head names the slots that the incomplete state was to have. Other groups must know them, because these slots arrive
-      // with the next state.
+      // The snapshot metadata names the slots that the incomplete state was to have. Other groups must know them, because these
+      // slots arrive with the next state.
       ...(group === 0 ? {} : { restoreBrokenOff: restoreHead }),
     });
     return { ...start, isShard: description.name !== undefined, isDecidedByHand: isByHand };

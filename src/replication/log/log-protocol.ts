@@ -11,11 +11,11 @@ import type { MemberId } from './member-ids.js';
 
 /**
  * Records which data other members have shown to be durable. A restarted member is informed, and so finds out what it has lost
- * (`src/server/continuity.ts`). Where `of` knows nothing, it is not noticed when a member comes back with an older disk.
+ * (`src/server/continuity.ts`). If `of` returns undefined, a member that comes back with an older disk goes undetected.
  */
 export interface SeenPromises {
   of(member: MemberId): SeenPromise | undefined;
-  /** Records the promises in a member's message. This runs for each message, so it allocates nothing. */
+  /** Records the votes and acknowledgements (promises) in a member's message. This runs for each message, so it allocates nothing. */
   note(from: MemberId, message: LogMessage): void;
 }
 
@@ -28,7 +28,7 @@ export interface OwnedPlaces {
 }
 
 export interface LogProtocol {
-  /** The replication of the buckets whose writes are in the log. */
+  /** The replication kind of the buckets whose writes are in the log. */
   readonly replication: ReplicationName;
   /** Logs are numbered by protocol and group (`logNumberOf`). Numbers are only ever added. */
   readonly number: number;
@@ -53,14 +53,14 @@ export interface LogProtocol {
   /** Returns whether the message asks the receiver to lead at once. */
   handsOver(message: LogMessage): boolean;
   /**
-   * Present if each place of the log belongs to one member, so that an entry with content is the only one that was ever proposed
-   * for its place. Absent: members whose entries have the same index and term agree on all earlier ones, and complete a damaged
-   * log from them.
+   * Present if each log index belongs to one member, so that an entry with content is the only one that was ever proposed for its
+   * index. If absent, members whose entries have the same index and term agree on all earlier ones, and a damaged log is
+   * completed from those members.
    */
   readonly ownedPlaces?: OwnedPlaces;
   /**
    * Whether an entry that only the leader has may be committed. Otherwise an entry that is in no other log was never committed,
-   * so a damaged log gives it up.
+   * so a damaged log may discard it.
    */
   readonly commitsAlone: boolean;
 }

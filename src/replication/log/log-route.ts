@@ -4,13 +4,13 @@
  * Invariants:
  * - requests are sent in the order of their sequence numbers, and sent again in that order after a change of leader or a broken
  *   link, so that a client's pipelined writes to one group take effect in order;
- * - every request contains (session, sequence), so that the group's session table makes repetitions harmless. Sequence numbers
+ * - every request contains (session, sequence), so that the group's session table makes retries harmless. Sequence numbers
  *   below `acknowledgedBelow` are answered here and will never be sent again;
- * - a request is completed exactly once: with its answer, or after the deadline with an error that says whether it may have
+ * - a request is completed exactly once: with its reply, or after the deadline with an error that says whether it may have
  *   happened;
  * - a request whose slot moves to another group waits for the map that names the new owner, and is sent there with the same
  *   session and sequence number, before all later requests for that slot and without delaying those for other slots;
- * - a script is not sent to a third leader after two have fallen silent with it, because it may be the cause.
+ * - a script is not sent to a third leader after two have stopped responding while they had it, because it may be the cause.
  */
 
 import { placesOf } from '../../base/key-places.js';
@@ -41,15 +41,18 @@ import type { PendingRequest, Refusal } from './pending.js';
 import type { ReplicaReads } from './replica-reads.js';
 import { routeSession } from './route-session.js';
 
-/** A forwarded request without an answer is sent again after this time, if nothing is queued on the link. */
+/** A forwarded request without a reply is sent again after this time, if nothing is queued on the link. */
 const RESEND_MS = 2000;
-/** How often a request gets the time for its transfer again. The limit ensures that it ends, even if leaders change constantly. */
+/**
+ * The maximum number of retries that extend a request's deadline by its transfer time. The limit ensures that the request ends,
+ * even if leaders change constantly.
+ */
 const MOST_REPEATS = 4;
 /** Interval at which requests whose slots are moving are tried again. */
 const MOVING_RETRY_MS = 200;
-/** The most that announced work of a leader adds to the deadline of one request. The limit ensures that the request ends. */
+/** The maximum by which a leader's busy notices extend the deadline of one request. The limit ensures that the request ends. */
 const MAX_POSTPONED_MS = 2 * LIMITS.maxScriptTimeoutMs;
-/** A leader that was replaced while it had been quiet for this long did not hand over by choice. */
+/** A leader that had been silent for this long when it was replaced is assumed to have failed, not to have transferred leadership. */
 const SILENT_MS = 100;
 const MAX_SILENT_LEADERS = 2;
 const SILENCED_LEADERS = ErrorReply.of(
@@ -65,7 +68,7 @@ function sizeOf(args: readonly Buffer[]): number {
 
 /** The parts of the protocol's logs that a route uses. */
 export type RouteGroups = Pick<LogGroups, 'member' | 'requestsForwarded'> & {
-  /** Returns the route to the group that owns the slot in the present map. */
+  /** Returns the route to the group that owns the slot in the current map. */
   routeOfSlot(slot: number): LogRoute | undefined;
   readonly host: {
     readonly self: NodeId;
@@ -95,28 +98,28 @@ class RoutedRequest implements PendingRequest, SessionStamp {
   /** Size of the request's arguments. */
   readonly sizeBytes: number;
   /**
-   * Additional time for the requests before this one, on top of the deadline, while the group has a leader. Each new transfer
-   * gets this time again.
+   * Extra time on top of the deadline, while the group has a leader, for transferring the data queued ahead of this request. Each
+   * retransmission adds this time again.
    */
   transferMs = 0;
   /** The time for which the leader was busy with announced work while the request waited. */
   postponedMs = 0;
-  /** The leaders that were replaced because they fell silent while they had the request. */
+  /** The number of leaders that were replaced because they stopped responding while they had the request. */
   silentLeaders = 0;
-  /** The number of the route's transfer in which the request was first sent. */
+  /** The value of the route's `#transfers` counter when the request was first sent. */
   firstTransfer = 0;
   acknowledgedBelow = 0;
   readonly #route: LogRoute;
-  /** The node that has the request; undefined: it still has to be sent. */
+  /** The node that has the request; undefined if it still has to be sent. */
   sentTo: NodeId | undefined;
   /** The peer that got the latest attempt, also after its link has broken. */
   lastSentTo: NodeId | undefined;
   sentAtMs = 0;
-  /** For a large request that the leader gave back: it is not sent to the same leader again before this time. */
+  /** For a large request that the leader rejected: it is not sent to the same leader again before this time. */
   retryAtMs = 0;
-  /** An earlier attempt may have happened, although no answer arrived. */
+  /** An earlier attempt may have taken effect, although no reply arrived. */
   mayHaveHappened = false;
-  /** The request was sent before, and the answer to that attempt may still arrive. */
+  /** The request was sent before, and the reply to that attempt may still arrive. */
   isRepeat = false;
   triedLocally = false;
   /**
@@ -165,7 +168,7 @@ class RoutedRequest implements PendingRequest, SessionStamp {
     return this.request.definition.isWrite || this.request.ordered;
   }
 
-  /** Whether the request needs several frames. Sending it to a leader that refuses it takes long, and delays others. */
+  /** Whether the request needs several frames. Sending it to a leader that rejects it takes long, and delays others. */
   get isLarge(): boolean {
     return this.sizeBytes > LIMITS.maxFrameBytes;
   }
@@ -206,10 +209,10 @@ export class LogRoute {
   #transfers = 0;
   /** Whether this node's replica proposes requests even while another member leads. */
   #isAcceptedHere = false;
-  /** Whether requests go to the leader all the same, because the log has scripts. */
+  /** Whether requests go to the leader even though this replica could propose them, because scripts were used recently. */
   #isViaLeader = false;
   #tickedAtMs = 0;
-  /** Requests in order, starting with the sequence number `#base`. Finished ones stay until all earlier ones are finished. */
+  /** Requests in sequence order, starting at index `#head`. Finished ones stay until all earlier ones are finished. */
   #window: RoutedRequest[] = [];
   #head = 0;
   /** Size of the arguments of the requests in the window. */
@@ -220,7 +223,7 @@ export class LogRoute {
   #redispatching = false;
   /** Slots whose requests wait until another group has them. */
   readonly #movingSlots = new Set<number>();
-  /** When these requests are tried here again, unless the map changes before. */
+  /** When the requests for `#movingSlots` are retried on this group, unless the map changes first. */
   #nextTryMs = 0;
 
   constructor(logNumber: number, groups: RouteGroups) {
@@ -287,7 +290,7 @@ export class LogRoute {
       const route = slot < 0 ? undefined : this.#groups.routeOfSlot(slot);
       if (route !== undefined && route !== this) this.#handOver(routed, route);
       else if (routed.isHeld) {
-        // The group may have received the slot again, or its refusal was wrong.
+        // The group may have received the slot again, or its rejection was wrong.
         routed.isHeld = false;
         this.#waiting = true;
       }
@@ -297,7 +300,7 @@ export class LogRoute {
 
   #handOver(routed: RoutedRequest, route: LogRoute): void {
     const { session, sequence, stamp, outcomeUnknown, deadlineMs, postponedMs } = routed;
-    // The next group knows which requests the previous one remembered, so the same `acknowledgedBelow` applies to it.
+    // The target group takes over the source group's session table, so the same `acknowledgedBelow` applies to it.
     const acknowledgedBelow = this.#window[this.#head]!.sequence;
     routed.isHandedOver = true;
     routed.sentTo = this.#host.self;
@@ -313,7 +316,7 @@ export class LogRoute {
     );
   }
 
-  /** Records the group's leader as of a term; undefined: it has none. */
+  /** Records the group's leader as of a term, or undefined if it has none. */
   noteLeader(leader: NodeId | undefined, term: number): void {
     if (term === this.#term && leader === this.#leader) return;
     if (this.#leader !== undefined && leader !== this.#leader) this.#noteSilence(this.#leader);
@@ -366,16 +369,16 @@ export class LogRoute {
     this.#redispatch();
   }
 
-  /** Handles a peer's answer or refusal of a request that was sent to it. */
+  /** Handles a peer's reply to, or rejection of, a request that was sent to it. */
   replied(from: NodeId, sequence: number, refusal: Refusal | undefined, reply: Reply): void {
     const routed = this.#find(sequence);
     if (routed === undefined || routed.done) return;
     if (refusal === undefined) routed.answer(reply);
-    // A former leader gives back requests that may already be on their way to the next one.
+    // A former leader rejects requests that may already be on their way to the next one.
     else if (routed.sentTo === from || !routed.isLarge) routed.refuse(refusal);
   }
 
-  /** Called when the leader has the request, but the answer waits for this number of bytes to be written or sent. */
+  /** Called when the leader has the request, but the reply waits for this number of bytes to be written or sent. */
   waits(sequence: number, backlogBytes: number): void {
     this.#find(sequence)?.waitsBehind(backlogBytes);
   }
@@ -396,14 +399,14 @@ export class LogRoute {
       const routed = this.#window[i]!;
       if (routed.done || routed.sentTo === undefined || routed.sentTo === this.#host.self) continue;
       const waitedMs = nowMs - routed.sentAtMs;
-      // A large request gets more time, because a second copy would need as much room again, on the link and in the log.
+      // A large request gets more time, because a second copy would need as much space again, on the link and in the log.
       if (waitedMs < RESEND_MS + Math.max(this.#transferMs, routed.transferMs)) break;
       if (this.#host.peers.queuedBytes(routed.sentTo) === 0) this.#unsend(routed);
     }
     this.#redispatch();
   }
 
-  /** Stops the clocks of deadlines and resends for the time since the last tick. */
+  /** Extends deadlines and resend timers by the time since the last tick. */
   #postpone(nowMs: number): void {
     for (let i = this.#head; i < this.#window.length; i++) {
       const routed = this.#window[i]!;
@@ -484,7 +487,7 @@ export class LogRoute {
   }
 
   refused(routed: RoutedRequest, refusal: Refusal): void {
-    // The refusal belongs to an old attempt, before the slot moved.
+    // The rejection belongs to an old attempt, before the slot moved.
     if (routed.isHandedOver) return;
     if (refusal === 'missing') routed.mayHaveHappened = true;
     if (refusal === 'moved' || refusal === 'missing') {
@@ -493,7 +496,7 @@ export class LogRoute {
     }
     if (refusal === 'leadership-lost' && routed.definition.isWrite) routed.mayHaveHappened = true;
     if (refusal === 'overloaded') {
-      // There was no room for a repetition. The previous attempt may occupy that room, and may still be answered.
+      // The leader had no capacity for the retry. The previous attempt may be what occupies it, and may still be answered.
       const isRepeat = routed.isRepeat || routed.mayHaveHappened;
       if (isRepeat && routed.sentTo !== undefined && routed.sentTo !== this.#host.self) return;
       routed.answer(
@@ -525,7 +528,8 @@ export class LogRoute {
     routed.sentTo = undefined;
     this.#waiting = true;
     if (!routed.isLarge) return;
-    // A leader that is handing over accepts no requests for a while, and repeated refusals would fill the link.
+    // A leader that is transferring leadership accepts no requests for a while, and resending a large one at once would fill the
+    // link.
     const nowMs = this.#host.env.clock.monotonicMs();
     routed.retryAtMs = nowMs + (nowMs - routed.sentAtMs);
   }
@@ -568,13 +572,13 @@ export class LogRoute {
     this.#waiting = true;
   }
 
-  /** Sends all waiting requests in order, until one is given back at once. */
+  /** Sends all waiting requests in order, until one is rejected at once. */
   #redispatch(): void {
     if (!this.#waiting || this.#redispatching) return;
     this.#redispatching = true;
     this.#waiting = false;
     const nowMs = this.#host.env.clock.monotonicMs();
-    // A request that is given back sets `#waiting` again, and the remaining ones stay behind it.
+    // A rejected request sets `#waiting` again, and the remaining ones stay behind it.
     for (let i = this.#head; i < this.#window.length && !this.#waiting; i++) {
       const routed = this.#window[i]!;
       if (routed.done || routed.sentTo !== undefined || routed.isHeld) continue;
@@ -632,8 +636,9 @@ export class LogRoute {
   }
 
   /**
-   * Where all members propose, the leader takes all requests while scripts are in use: the entries of others would outdate its trials.
-   * Returns false when the request must wait, because it could overtake an earlier one that has taken the other way.
+   * Where all members propose, the leader takes all requests while scripts are in use, because the entries of others would
+   * invalidate its trials. Returns false when the request must wait, because it could overtake an earlier one that went to the
+   * other proposer.
    */
   #chooseProposer(routed: RoutedRequest, nowMs: number): boolean {
     const replica = this.#groups.member(this.#group);
@@ -649,7 +654,7 @@ export class LogRoute {
     return true;
   }
 
-  /** Returns false when there is no link to the leader at present, or no room on it. */
+  /** Returns false if there is no link to the leader right now, or if the link's queue is full. */
   #forward(routed: RoutedRequest, leader: NodeId): boolean {
     const { peers } = this.#host;
     const { request } = routed;

@@ -1,6 +1,6 @@
 /**
- * The time of one group's log, which determines when its keys expire. It is the newest time stamp in the log, continued with the
- * monotonic clock since this node received it. The leader stamps entries with it. The other members continue it too, so that a
+ * The time of one group's log, which determines when its keys expire. It is the newest time stamp in the log, advanced by the
+ * monotonic clock since this node received it. The leader stamps entries with it. The other members advance it too, so that a
  * new leader starts from the previous one's time. It is never behind cluster time, and ahead of it only if the log already is.
  *
  * Invariant: it does not depend on a wall clock without the agreement of other nodes, except in a log without a time stamp.

@@ -1,6 +1,6 @@
 /**
  * A replica applies an entry, or serves a read, without a pause. When that takes long it tells its peers first, so that they do not
- * take it for dead. A command that would take too long is rejected before it enters the log.
+ * consider it dead. A command that would take too long is rejected before it enters the log.
  *
  * Invariant: no entry is applied while a read waits for its notice, so the read never sees the later writes of its pipeline.
  */
@@ -73,14 +73,14 @@ export class LongWork {
   checkSize(request: PendingRequest): ErrorReply | undefined {
     const elementCount = this.#estimate(request);
     if (elementCount <= LIMITS.maxCommandElements) return undefined;
-    // The repetition of a write that has happened gets its first reply, even if that write has enlarged its own input.
+    // A retry of a write that has already happened gets the original reply, even if that write has enlarged its own input.
     const isRepeated = request.definition.isWrite && this.#replica.machine.hasOutcome(request.stamp);
     return isRepeated ? undefined : tooManyElements(elementCount);
   }
 
   /**
-   * Returns whether the entry may be applied now. If not, the replica takes part in a later iteration of the event loop.
-   * The reads in an entry run only on the replica that `isAnswering`.
+   * Returns whether the entry may be applied now. If not, the replica is scheduled for a later loop iteration. The reads in an
+   * entry run only on the replica that `isAnswering`.
    */
   mayApply(payload: Buffer, isAnswering: boolean): boolean {
     if (levelOfMark(payload[0] ?? 0) === undefined) return true;
@@ -127,7 +127,7 @@ export class LongWork {
     if (this.#reads.length > 0) this.#replica.host.pump.markDirty(this.#replica);
   }
 
-  /** Gives back the waiting reads, so that they are sent again. */
+  /** Rejects the waiting reads, so that they are retried. */
   rejectReads(): void {
     const reads = this.#reads;
     if (reads.length === 0) return;

@@ -43,7 +43,7 @@ export class MemberIds {
     return this.#members.get(node) ?? node;
   }
 
-  /** Undefined: that data directory is gone for good, or its node has left the cluster. */
+  /** Returns undefined if that data directory is permanently gone, or its node has left the cluster. */
   nodeOf(member: MemberId): NodeId | undefined {
     return this.#nodes.get(member);
   }

@@ -2,9 +2,9 @@
  * Asks other members who belongs to a group. This information is in the group's log and state, so a member that has lost its
  * state may not have it (`recovery.ts`). Usually the leader's snapshot brings it back. But if most members have lost their
  * states, the group can neither elect a leader nor commit the entry that a snapshot needs. So a member that gets no snapshot asks
- * the others, and a member that has its state, or has already received an answer, replies.
+ * the others, and a member that has its state, or has already received a response, replies.
  *
- * Invariant: an answer is as of the entry at which the asking member's log begins, or of a later one. All changes since then are
+ * Invariant: a response reflects the entry at which the requester's log begins, or a later one. All changes since then are
  * in the remaining log.
  */
 import { buffer, type Codec, decode, encode, mapped, record, varint } from '../../base/codec.js';
@@ -75,7 +75,7 @@ export class MemberInquiry {
     this.#nextAskMs = this.#patientUntilMs;
   }
 
-  /** The group has a leader that can answer. */
+  /** Records that the group has a leader that can answer. */
   isLed(nowMs: number): void {
     this.#ledUntilMs = nowMs;
   }
@@ -104,7 +104,7 @@ export class MemberInquiry {
     for (const node of this.#host.peers.peerIds()) this.#send(node, MESSAGE.membersWanted, question);
   }
 
-  /** Answers the question of another member, which has lost its state. */
+  /** Answers the request of another member, which has lost its state. */
   asked(from: NodeId, body: Buffer): void {
     this.#askedMs.set(from, this.#host.env.clock.monotonicMs());
     const { failed, core } = this.#replica;
@@ -117,7 +117,10 @@ export class MemberInquiry {
     this.#send(from, MESSAGE.membersGiven, encode(membersGiven, known));
   }
 
-  /** Lets this member take part in the group without its state, because its log has everything that it has promised. */
+  /**
+   * Handles a response that names the members. This member can then take part in the group without its state, because its log has
+   * all its votes and acknowledged entries.
+   */
   answered(from: NodeId, body: Buffer): void {
     const replica = this.#replica;
     const known = decode(membersGiven, body);
@@ -127,15 +130,15 @@ export class MemberInquiry {
     pump.markDirty(replica);
   }
 
-  /** Returns whether the node has lost its state and still asks. */
+  /** Returns whether the node has asked for the members recently, which means that it still lacks its state. */
   #isAskedBy(node: NodeId): boolean {
     const askedMs = this.#askedMs.get(node) ?? Number.NEGATIVE_INFINITY;
     return this.#host.env.clock.monotonicMs() - askedMs < 3 * ASK_INTERVAL_MS;
   }
 
   /**
-   * The nodes that have the group's log, if its leader cannot return because a voter has lost its data directory. Undefined: the
-   * group has a leader, or may have it again.
+   * The nodes that have the group's log, if its leader cannot return because a voter has lost its data directory. Undefined if
+   * the group has a leader, or its leader may return.
    */
   get heirs(): readonly NodeId[] | undefined {
     const { memberIds } = this.#host;

@@ -1,12 +1,13 @@
 /**
- * Determines the next step from a group's present members to those that the cluster map names. The group's leader takes one step
+ * Determines the next step from a group's current members to those that the cluster map names. The group's leader takes one step
  * after the other, so a change continues with another leader or a newer map.
  *
  * Invariants:
  * - no member votes before it has received everything that is committed;
  * - members that are gone for good leave first, and the leader leaves last;
  * - log replicas join last, because otherwise a majority could exist without the new data node;
- * - a member that is being replaced leaves when its successor has caught up, so that a node that never arrives costs no replica.
+ * - a member that is being replaced leaves when its successor has caught up, so that the group loses no replica if the new node
+ *   never arrives.
  */
 import type { GroupMembers, LogStatus } from '../../protocol/log-core.js';
 

@@ -1,12 +1,12 @@
 /**
  * Cuts in a log to which all members propose. No single member can hold the writes of all others (`write-hold.ts`), so the
- * members hold back their answers instead.
+ * members hold back their replies instead.
  *
- * Such a log is cut first. A member that applies the cut sends no answers for some time, during which all other logs are cut too.
+ * Such a log is cut first. A member that applies the cut sends no replies for some time, during which all other logs are cut too.
  * So no client learns of a write after the cut, or sees its effect, before all logs are cut. Any later write that depends on it
  * is then after the cut of its own log.
  *
- * Invariant: answers are sent in the order in which they were given.
+ * Invariant: replies are sent in the order in which they were produced.
  */
 import type { Clock } from '../../env/env.js';
 import type { LogEntry, ProposeOutcome } from '../../protocol/log-core.js';
@@ -53,7 +53,7 @@ export class OpenCuts {
     awaited.done(true);
   }
 
-  /** Called when a cut for which this member may be waiting has lost its place in the log. */
+  /** Called when a cut for which this member may be waiting can no longer be committed at its index. */
   lost(): void {
     const awaited = this.#awaited;
     this.#awaited = undefined;

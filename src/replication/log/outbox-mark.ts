@@ -1,5 +1,5 @@
 /**
- * Tells whether the last message to a peer may still be waiting in its outbox. While it waits, a missing answer does not mean
+ * Tells whether the last message to a peer may still be waiting in its outbox. While it waits, a missing response does not mean
  * that anything is lost.
  */
 import type { PeerHub } from '../../peers/peer-hub.js';
@@ -8,7 +8,7 @@ import type { NodeId } from '../../protocol/log-core.js';
 export class OutboxMark {
   readonly #peers: Pick<PeerHub, 'queuedBytes' | 'sentBytes'>;
   readonly #peer: NodeId;
-  /** The message has left when the outbox has sent this many bytes, or is empty; 0: it has left. */
+  /** The message has left once the outbox has sent this many bytes in total, or is empty. 0 means that it has left. */
   #leftAtBytes = 0;
 
   constructor(peers: Pick<PeerHub, 'queuedBytes' | 'sentBytes'>, peer: NodeId) {
@@ -21,7 +21,7 @@ export class OutboxMark {
     this.#leftAtBytes = this.#peers.sentBytes(this.#peer) + this.#peers.queuedBytes(this.#peer);
   }
 
-  /** Later messages may be waiting in the outbox too, so its length alone does not tell. */
+  /** Whether the message is still queued. Later messages may be in the outbox too, so its length alone does not tell. */
   get isWaiting(): boolean {
     const isQueued = this.#peers.queuedBytes(this.#peer) > 0;
     if (isQueued && this.#peers.sentBytes(this.#peer) < this.#leftAtBytes) return true;

@@ -7,10 +7,10 @@ import type { Clock } from '../../env/env.js';
 /** The longest time for which reads are answered without a pause, because heartbeats, other groups and sockets have to wait. */
 const READING_MS_PER_TURN = 5;
 
-/** Informed at the moment when a read could have been answered. */
+/** A listener that is notified at the moment when a linearizable read could have been answered. */
 export interface Barrier {
   passed(): void;
-  /** The group could not decide it, so the question has to be repeated. */
+  /** Called when the group could not confirm the barrier, which then has to be requested again. */
   refused(): void;
 }
 
@@ -25,7 +25,7 @@ interface ReadyReads<Read> extends WaitingReads<Read> {
   next: number;
 }
 
-/** The replica that answers the reads, or gives them back. */
+/** The replica that answers or rejects the reads. */
 export interface ReadServer<Read> {
   serveRead(read: Read): void;
   refuseRead(read: Read): void;
@@ -51,7 +51,10 @@ export class PendingReads<Read> {
     return id;
   }
 
-  /** Says that the reads may be answered when `index` is applied; -1: not by this replica. */
+  /**
+   * Records that the reads may be answered once `index` is applied. With -1 they are rejected, because this replica cannot answer
+   * them.
+   */
   settle(id: number, index: number): void {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined) return;
@@ -70,8 +73,8 @@ export class PendingReads<Read> {
   }
 
   /**
-   * Returns false when the time was over before all were answered. The next turn answers the others before any further entry is
-   * applied.
+   * Answers the reads that are ready. Returns false if the time budget ran out first; the next loop iteration then answers the
+   * rest before any further entry is applied.
    */
   serve(appliedIndex: number): boolean {
     const clock = this.#clock;

@@ -1,5 +1,5 @@
 /**
- * A request that a replica holds until its answer is known. Each operation needs one plain object, whether it comes from this
+ * A request that a replica holds until its reply is known. Each operation needs one plain object, whether it comes from this
  * node or from a peer.
  */
 import type { CommandDefinition, TranslatedCommand } from '../../store/command.js';
@@ -7,12 +7,13 @@ import type { Reply } from '../../store/reply.js';
 import type { SessionStamp } from '../../store/types.js';
 
 /**
- * Why a replica gives a request back without an answer. None of these is an answer to the client. The route sends the request
- * again with the same session and sequence number, so that it happens once. `not-leader`: this replica does not lead, and nothing
- * was done. `leadership-lost`: the request was proposed, and may still happen. `behind`: this replica does not know the bucket
- * yet. `overloaded`: its queues are full. `moved`: the slot belongs to another group, is moving there, or is temporarily missing
- * here, and nothing was done. `missing`: the slot is missing here, and the write is in the log. `no-room`: too many disks are
- * full. `no-replicas`: fewer replicas can be reached than the bucket demands, and nothing was done.
+ * Why a replica rejects a request. None of these is itself a reply to the client. The route turns `overloaded`, `no-room` and
+ * `no-replicas` into errors. Otherwise it retries with the same session and sequence number, so that the request takes effect
+ * once. `not-leader`: this replica does not lead, and nothing was done. `leadership-lost`: the request was proposed, and may
+ * still happen. `behind`: this replica does not know the bucket yet. `overloaded`: its queues are full. `moved`: the slot belongs
+ * to another group, is moving there, or is temporarily missing here, and nothing was done. `missing`: the slot is missing here,
+ * and the write is in the log. `no-room`: too many disks are full. `no-replicas`: fewer replicas can be reached than the bucket
+ * demands, and nothing was done.
  */
 export type Refusal =
   | 'not-leader'
@@ -30,7 +31,7 @@ export interface PendingRequest {
   readonly args: readonly Buffer[];
   readonly stamp: SessionStamp;
   /**
-   * How far cluster time is ahead of the clock with which the client specifies times of day; 0 if they agree, or if the request
+   * How far cluster time is ahead of the clock with which the client specifies absolute times; 0 if they agree, or if the request
    * contains none.
    */
   readonly clientBehindMs?: number;
@@ -40,12 +41,15 @@ export interface PendingRequest {
   readonly slotsTag?: number | undefined;
   /** True once no client waits for the outcome, as far as this node knows. */
   readonly done?: boolean;
-  /** Either this or `refuse` is called, once. */
+  /** Exactly one of `answer` and `refuse` is called, once. */
   answer(reply: Reply): void;
   refuse(refusal: Refusal): void;
 }
 
-/** A request in another form, for example with times of day of another clock (`store/times-of-day.ts`), whose answer is converted back. */
+/**
+ * A request in another form, for example with absolute times converted to another clock (`store/times-of-day.ts`), whose reply is
+ * converted back.
+ */
 export class TranslatedRequest implements PendingRequest {
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];

@@ -1,5 +1,5 @@
 /**
- * The registry of log protocols. Each one replicates the buckets of its replication, in a separate log for every group of the
+ * The registry of log protocols. Each one replicates the buckets of its replication kind, in a separate log for every group of the
  * cluster map. All of them run side by side on each node (`replicated-logs.ts`).
  */
 import { keepsLogsFor, mapReplicationOf } from '../../cluster/logs.js';

@@ -25,7 +25,7 @@ export const RAFT: LogProtocol = {
     return [head.take(), entry.payload];
   },
   isHeartbeat: ({ kind }) => kind === 'heartbeat' || kind === 'heartbeat-response',
-  // Messages that a former leader still has to send must not delay its votes, or its answers to the next leader.
+  // Messages that a former leader still has to send must not delay its votes, or its responses to the next leader.
   isOrdered: ({ kind }) => kind === 'append-request',
   isFromLeader: ({ kind }) => kind === 'append-request' || kind === 'heartbeat',
   handsOver: ({ kind }) => kind === 'timeout-now',

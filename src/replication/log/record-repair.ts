@@ -36,7 +36,7 @@ export class RecordRepair implements DamageStatistics {
   damagedParts = 0;
   lostParts = 0;
 
-  /** `fetcher`: gets the slots of records that cannot be repaired alone. */
+  /** `fetcher` copies the whole slot of a record that cannot be repaired individually. */
   constructor(replica: SlotReplica, fetcher: SlotFetcher) {
     this.#replica = replica;
     this.#fetcher = fetcher;
@@ -88,9 +88,9 @@ export class RecordRepair implements DamageStatistics {
     if (node === undefined) return;
     if (this.#turn % reachable.length === 0) this.#rounds++;
     this.#nextAskMs = nowMs + Math.min(FIRST_RETRY_MS * 2 ** this.#rounds, LONGEST_RETRY_MS);
-    // The other members have changed since, so the old version of the record no longer exists, but the present slot may.
+    // The other members have probably moved on and no longer have this version of the record, but they may have the current slot.
     if (this.#rounds >= ROUNDS_ALONE) this.#copySlots(records);
-    // There may be more damaged records than fit into one question.
+    // There may be more damaged records than fit into one request.
     const unanswered = records.filter((damaged) => this.#refusals.get(nameOf(damaged))?.has(node) !== true);
     const body = this.#copies.encodeWanted(unanswered.length > 0 ? unanswered : records, appliedIndex);
     host.peers.sendMessage(node, MESSAGE.recordsWanted, logNumber, body);
@@ -181,7 +181,7 @@ export class RecordRepair implements DamageStatistics {
     }
   }
 
-  /** Is the slot already being copied? */
+  /** Returns whether the slot is already being copied. */
   #isMissing(slot: number): boolean {
     return this.#replica.machine.missingSlots.has(slot);
   }

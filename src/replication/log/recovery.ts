@@ -1,6 +1,4 @@
-/**
- * Determines what a replica starts with: the durable state in the engines, and the log behind it.
- */
+/** Determines what a replica starts with: the durable state in the engines, and the log entries after it. */
 
 import { QuoinError } from '../../base/errors.js';
 import { type EngineHost, LOST_NOTES_NOTE } from '../../engine/engine-host.js';
@@ -23,9 +21,9 @@ export interface RecoverOptions {
   readonly wanted: readonly MemberId[];
   /** The members of a group without elections. They are the same whatever the log says. */
   readonly standing?: readonly MemberId[] | undefined;
-  /** Receives the head of the state, which is everything except keys and values, if there is one. */
+  /** Receives the state's metadata (everything except keys and values), if there is any. */
   readonly restoreHead: (head: Buffer) => void;
-  /** Receives the head of a state that was being replaced when the node stopped. */
+  /** Receives the metadata of a state that was being replaced when the node stopped. */
   readonly restoreBrokenOff?: (head: Buffer) => void;
 }
 
@@ -34,7 +32,7 @@ export function recoverGroup(options: RecoverOptions): ReplicaStart {
   const stored = engines.note(groupNoteName(logNumber));
   const note = stored && decodeGroupNote(group, stored);
   const isOutsider = note !== undefined && isWithoutMembership(note);
-  // An only member cannot get a state from others, so this can only be a log that the node was about to remove when it stopped.
+  // A sole member cannot get a state from others, so this can only be a log that the node was about to remove when it stopped.
   if (isOutsider && members.length < 2 && log.group(logNumber).lastIndex() > 0) log.removeGroup(logNumber);
   const { compactedIndex } = log.group(logNumber).recovered;
   const hasLog = log.group(logNumber).lastIndex() > 0;
@@ -111,11 +109,11 @@ export function recoverGroup(options: RecoverOptions): ReplicaStart {
 }
 
 /**
- * The node has lost the state, but still has the log with its votes. It keeps its identity and waits for the leader's state. The
- * members of the group were part of the lost state. So the node does not vote or acknowledge entries until it has the new state,
- * because its quorums could be wrong, or until another member has told it the members while there is no leader
- * (`member-inquiry.ts`). A group without elections has no quorums, and only the last primary can hand over to a member that has
- * the state.
+ * Returns the start of a replica whose node has lost the state but still has the log with its votes. The node keeps its identity
+ * and waits for the leader's state. The group's membership was part of the lost state, so its quorums could be wrong. It
+ * therefore does not vote or acknowledge entries until it has the new state, or until another member has told it the members
+ * while there is no leader (`member-inquiry.ts`). A group without elections has no quorums, and only the last primary can hand
+ * over to a member that has the state.
  */
 function lostState(
   { self, group, founders, members, standing }: RecoverOptions,
@@ -138,7 +136,7 @@ function lostState(
   };
 }
 
-/** Does the group have exactly the members that the cluster map names? */
+/** Returns whether the group has exactly the members that the cluster map names. */
 function isOf(wanted: readonly MemberId[], configuration: Configuration | undefined): boolean {
   if (configuration === undefined || configuration.outgoing.length + configuration.learners.length > 0)
     return false;

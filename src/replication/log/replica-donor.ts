@@ -8,7 +8,7 @@ interface Donor {
   status(): LogStatus;
 }
 
-/** The answer for a group that this node is only joining: it has acknowledged nothing. */
+/** The summary for a group that this node is only joining: it has acknowledged nothing. */
 const NOTHING: LogOutline = { baseIndex: 0, baseTerm: 0, spans: [], isEndKnown: true, term: 0 };
 
 export class ReplicaDonor implements LogDonor {

@@ -38,7 +38,7 @@ export interface ReplicaHost {
   onFatal(logNumber: number, error: unknown): void;
 }
 
-/** The configured times of a protocol. */
+/** The configured timeouts and size limits of a protocol. */
 export interface LogTiming {
   readonly electionTimeoutMs: number;
   readonly leaderSilenceMs?: number | undefined;
@@ -50,7 +50,7 @@ export interface LogTiming {
   readonly maxUncommittedBytes: number;
 }
 
-/** The start of a replica: what its durable state reflects. */
+/** The initial condition of a replica, as its durable state describes it. */
 export interface ReplicaStart {
   readonly group: number;
   /** The first members of the group. */
@@ -61,14 +61,14 @@ export interface ReplicaStart {
   readonly isShard?: boolean;
   /** Whether only operators appoint the group's primary (`cluster/map.ts`). Default: false. */
   readonly isDecidedByHand?: boolean;
-  /** The configuration that a checkpoint recorded. Undefined: there is none, and the founders are the members. */
+  /** The configuration that a checkpoint recorded. If undefined, the founders are the members. */
   readonly configuration: ConfigurationAt | undefined;
   readonly appliedIndex: number;
   /** The state was being replaced when the node stopped. The leader must send a complete one before anything is applied. */
   readonly stateMissing: boolean;
-  /** Until then the complete state as of an earlier entry is here. The log does not continue from it. */
+  /** The last entry of an older, complete state that is kept until the new one arrives. The log does not continue from it. */
   readonly oldState?: LastEntry | undefined;
-  /** `LogCoreOptions.snapshotIndex`. */
+  /** See `LogCoreOptions.snapshotIndex`. */
   readonly snapshotIndex?: number;
   /** The node has no stored data of the group and is not a founder. The group's leader admits it, with a snapshot. */
   readonly isNewcomer: boolean;

@@ -1,14 +1,14 @@
 /**
- * Reads that may be older than the leader's state, on a node without a replica of their group. The members of the group answer
- * them in turn. A node with a replica answers them itself (`log-route.ts`).
+ * Routes reads that may be older than the leader's state, on a node without a replica of their group. They go to the group's
+ * members round-robin. A node with a replica answers them itself (`log-route.ts`).
  *
  * Invariants:
- * - a member measures staleness from the moment when it is asked, which is after the client's request, so no answer is older than
+ * - a member measures staleness from the moment when it is asked, which is after the client's request, so no reply is older than
  *   allowed;
- * - each read is completed once. A read that a member gives back, or that may be lost with its link, goes to the next member, and
- *   finally to the group's leader. Later answers of earlier members are ignored.
+ * - each read is completed once. A read that a member rejects, or that may be lost with its link, goes to the next member, and
+ *   finally to the group's leader. Late replies of earlier members are ignored.
  *
- *   question = maxStalenessMs f64 (infinite: any state will do) | a forwarded request (`forwarding.ts`)
+ *   request = maxStalenessMs f64 (infinite: any state will do) | a forwarded request (`forwarding.ts`)
  */
 import { ByteReader } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
@@ -28,7 +28,7 @@ import type { LogGroups } from './log-groups.js';
 import type { RouteGroups } from './log-route.js';
 import { RouteSessions } from './route-session.js';
 
-/** A member that has not started to answer by then may hang, or may be waiting for a leader. */
+/** A read goes to the leader if the member has not started to reply within this time: it may hang, or may be waiting for a leader. */
 const PATIENCE_MS = 1000;
 
 /** The parts of the protocol's logs that these reads use. */
@@ -49,7 +49,7 @@ interface ElsewhereRead {
 }
 
 interface AskedRead extends ElsewhereRead {
-  /** Members that were asked. The last one has the read at present. */
+  /** Members that were asked. The last one currently has the read. */
   readonly members: readonly NodeId[];
   untilMs: number;
 }
@@ -65,7 +65,7 @@ function maxStalenessOf({ consistency, definition, ordered, bucket }: Request): 
 export class ReplicaReads {
   readonly #groups: ReadGroups;
   readonly #host: ReadGroups['host'];
-  /** For reads of other nodes. */
+  /** The context for serving reads that other nodes send here. */
   readonly #remoteHost: RemoteRequestHost;
   /** Members by group. */
   #readers = new Map<number, Readers>();
@@ -98,7 +98,7 @@ export class ReplicaReads {
     return this.#send({ group, request, maxStalenessMs }, []);
   }
 
-  /** Returns false when no other member than these can be asked at present. */
+  /** Returns false if no member other than those in `asked` can take the read now. */
   #send({ group, request, maxStalenessMs }: ElsewhereRead, asked: readonly NodeId[]): boolean {
     const host = this.#host;
     if (this.#asked.size >= LIMITS.maxReplicaReads) return false;
@@ -138,14 +138,14 @@ export class ReplicaReads {
     return members[readers.count++ % members.length];
   }
 
-  /** Handles a member's answer to a read, or its refusal. */
+  /** Handles a member's reply to a read, or its rejection. */
   answered(body: Buffer): void {
     const answer = decodeForwardedReply(body, this.#host.peers.boot);
     if (answer === undefined) return;
     const read = this.#asked.get(answer.sequence);
     if (read === undefined) return;
     if (answer.backlogBytes !== undefined) {
-      // A large answer is being transferred. If the leader were asked too, it would be sent twice.
+      // A large reply is being transferred. If the leader were asked too, it would be sent twice.
       read.untilMs += Math.floor(answer.backlogBytes / LIMITS.slowestBytesPerMs);
       return;
     }
@@ -163,7 +163,7 @@ export class ReplicaReads {
     this.#groups.routes.get(group)?.submit({ ...request, consistency: 'linearizable' });
   }
 
-  /** Handles a question of another node to this node's replica. */
+  /** Handles a read request from another node to this node's replica. */
   serve(from: NodeId, group: number, body: Buffer): void {
     const reader = new ByteReader(body);
     const maxStalenessMs = reader.f64();

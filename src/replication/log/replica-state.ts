@@ -36,7 +36,7 @@ export class ReplicaState {
   /** Index up to which the state is durable in the engines. */
   durableIndex: number;
   #isMissing: boolean;
-  /** The entry as of which the engines hold an old state in the meantime. Other members may lack some of it. */
+  /** The last entry of an old state that the engines hold until the new one arrives. Other members may lack some of that state. */
   #old: LastEntry | undefined;
   /** Whether the engines hold records of a state from which this log continues, or of a later one. */
   hasFormerRecords: boolean;
@@ -89,7 +89,7 @@ export class ReplicaState {
 
   /**
    * Returns whether a new member has recorded durably that it belongs to the group, and that its state is missing. Until then it
-   * gives no promises.
+   * neither votes nor acknowledges entries.
    */
   isRecorded(): boolean {
     if (this.#unrecorded === 'yes') {
@@ -101,7 +101,7 @@ export class ReplicaState {
     return this.#unrecorded === 'no';
   }
 
-  /** Another member's state begins to replace this one. */
+  /** Marks the state as missing, because another member's state begins to replace it. */
   replace(): void {
     this.#replica.stateGoes();
     if (!this.#isMissing) this.hasFormerRecords = true;
@@ -164,7 +164,7 @@ export class ReplicaState {
     });
   }
 
-  /** What a checkpoint records. `head`: the state without keys and values. */
+  /** Returns the note that a checkpoint records. `head` is the state's metadata: everything except keys and values. */
   note(head: Buffer): GroupNote {
     const { core } = this.#replica;
     // The engines still hold this state, and a later start must know it.
@@ -188,7 +188,7 @@ export class ReplicaState {
     };
   }
 
-  /** A checkpoint with this note is durable. Returns whether the log continues from it. */
+  /** Called when a checkpoint with this note is durable. Returns whether the log continues from it. */
   checkpointed(note: GroupNote): boolean {
     if (note.stateMissing || this.isPaused) return false;
     this.durableIndex = Math.max(this.durableIndex, note.appliedIndex);

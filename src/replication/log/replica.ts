@@ -6,8 +6,9 @@
  * - entries are applied in order, each once, and only while the group's state is complete (`stateMissing` false);
  * - a read whose barrier has passed is answered before any entry is applied that was proposed after the read was registered, so
  *   that a client that pipelines a read and then a write never sees the write in the read;
- * - when leadership or term changes, or proposals have lost their place, every request in flight is given back (`refuse`). The
- *   route repeats it with the same session and sequence number, and the session table ensures that it happens once.
+ * - when leadership or term changes, or proposals have been displaced from the log, every request in flight is rejected
+ *   (`refuse`). The route retries it with the same session and sequence number, and the session table ensures that it happens
+ *   once.
  */
 
 import { ByteReader } from '../../base/bytes.js';
@@ -51,7 +52,7 @@ import { type LeadingReplica, Succession } from './succession.js';
 const NO_DATA = Buffer.alloc(0);
 /** The longest time for which entries are applied without a pause, because heartbeats, other groups and sockets have to wait. */
 const APPLYING_MS_PER_TURN = 50;
-/** Data that one sync makes durable, with the promises that may be sent afterwards. */
+/** Data that one sync makes durable, with the messages (votes, acknowledgements) that may be sent only afterwards. */
 interface Unsynced {
   readonly lastIndex: number;
   readonly lastTerm: number;
@@ -70,7 +71,7 @@ export abstract class Replica<Read>
 {
   readonly group: number;
   readonly logNumber: number;
-  /** The members in the cluster map, in order of preference for leading. `status` has the present ones. */
+  /** The members in the cluster map, in order of preference for leading. `status` has the current ones. */
   members: readonly NodeId[];
   /** Whether only operators appoint the primary. */
   protected readonly isDecidedByHand: boolean;
@@ -83,7 +84,7 @@ export abstract class Replica<Read>
   readonly #state: ReplicaState;
   readonly #settlement: Settlement;
   readonly #snapshots: SnapshotTransfers;
-  /** Promises that the other members have given this node. */
+  /** The votes and acknowledgements that this node has seen from the other members. */
   readonly seenPromises: SeenPromises;
   /** The part of the log that other members need. */
   readonly keptLog: KeptLog;
@@ -139,7 +140,7 @@ export abstract class Replica<Read>
     this.#snapshots = new SnapshotTransfers(this);
   }
 
-  /** Entries up to this index have been applied, and members that keep up have them. */
+  /** Returns the index up to which entries have been applied here and have reached all members that keep up. */
   #readIndex(): number {
     if (this.#failed) return this.groupLog.lastIndex();
     let index = this.appliedIndex;
@@ -202,14 +203,14 @@ export abstract class Replica<Read>
     return this.#term;
   }
 
-  /** Whether this member's vote counts in the present configuration. */
+  /** Whether this member's vote counts in the current configuration. */
   get isVoter(): boolean {
     return this.core.isVoter;
   }
 
   /**
-   * Describes the data that this member lacks, so that its group cannot lose another member as safely as before (`obstacle.ts`);
-   * undefined: none.
+   * Describes the data that this member lacks, which reduces its group's fault tolerance (`obstacle.ts`). Undefined if it lacks
+   * none.
    */
   get shortfall(): string | undefined {
     if (this.stateMissing) return 'waits for all keys';
@@ -264,7 +265,7 @@ export abstract class Replica<Read>
     return !this.stateMissing && !this.applyBacklog;
   }
 
-  /** When this member campaigns unless it hears a leader before, or has other regular duties. */
+  /** The time at which this member campaigns unless it hears from a leader first, or at which other periodic work is due. */
   get nextDueMs(): number {
     return this.#failed ? Number.POSITIVE_INFINITY : this.core.nextElectionMs;
   }
@@ -284,7 +285,7 @@ export abstract class Replica<Read>
     return outcome;
   }
 
-  /** Makes certain who the members are, because they are about to change or have changed. */
+  /** Has the core confirm who the members are, because they are about to change or have changed. */
   confirmMembers(): void {
     const { shared } = this.core;
     if (this.#failed || shared === undefined) return;
@@ -323,7 +324,7 @@ export abstract class Replica<Read>
     if (!this.isDecidedByHand) this.#succession.toAny(nowMs);
   }
 
-  /** The part of the state that is not in its head. Undefined: the head is everything. */
+  /** The part of the state that is not in its metadata (`encodeHead`). Undefined if the metadata is the whole state. */
   get restOfState(): StateRest | undefined {
     return undefined;
   }
@@ -368,7 +369,7 @@ export abstract class Replica<Read>
     return this.isWhole;
   }
 
-  /** Returns whether no data missing here can be lost when a member replaces its state by this one. */
+  /** Returns whether the node can replace its state with this one without losing data that is missing here. */
   hasAllOf(_node: NodeId): boolean {
     return true;
   }
@@ -382,7 +383,7 @@ export abstract class Replica<Read>
     if (this.stateMissing && this.#hasForgotten && !this.#protocol.isHeartbeat(message)) return;
     this.core.step(from, message, this.host.env.clock.monotonicMs());
     if (this.core.losses?.isContradicted === true && !this.#state.isDropping) this.#state.drop();
-    // A heartbeat usually changes nothing, and its answer can wait.
+    // A heartbeat usually changes nothing, and its response can wait.
     if (this.core.hasEffects()) this.host.pump.markDirty(this);
   }
 
@@ -393,8 +394,8 @@ export abstract class Replica<Read>
   }
 
   /**
-   * Returns false while the member waits for its first state to arrive and become durable, or for the first one since it left the
-   * group. Until then it gives no promises.
+   * False while the member waits for its first state to arrive and become durable, or for the first one since it left the group.
+   * Until then it neither votes nor acknowledges entries.
    */
   get hasPromised(): boolean {
     return !this.#state.isPaused || this.groupLog.lastIndex() > 0;
@@ -471,7 +472,7 @@ export abstract class Replica<Read>
   }
 
   /**
-   * Returns whether the member may receive the present state. A learner receives no state from before the change that admitted
+   * Returns whether the member may receive the current state. A learner receives no state from before the change that admitted
    * it, because the state must reflect everything that it may have acknowledged as an earlier member. Nor does it receive an
    * incomplete state, because another member leaves once it votes, possibly the last one with the missing part. The change may
    * depend on a voter, so a voter receives whatever exists.
@@ -492,7 +493,7 @@ export abstract class Replica<Read>
   }
 
   /**
-   * Whether the state lacks entries that this leader took over. A member that gave up its log may have been the only other one
+   * Whether the state lacks entries that this leader inherited. A member that discarded its log may have been the only other one
    * with them.
    */
   get #lacksInherited(): boolean {
@@ -662,7 +663,7 @@ export abstract class Replica<Read>
     for (const outgoing of messages) this.#send(outgoing);
   }
 
-  /** Answers `reads` (through `serveRead`) once no other leader can have committed a newer entry, or gives them back (`refuseRead`). */
+  /** Answers `reads` (through `serveRead`) once no other leader can have committed a newer entry, or rejects them (`refuseRead`). */
   protected registerReads(reads: readonly Read[], nowMs: number): void {
     this.core.requestRead(this.#reads.add(reads), nowMs);
   }
@@ -673,16 +674,16 @@ export abstract class Replica<Read>
     this.host.pump.markDirty(this);
   }
 
-  /** Proposes the commands that were collected in this turn, and registers its reads. */
+  /** Proposes the commands that were collected in this loop iteration, and registers its reads. */
   protected abstract proposeGathered(nowMs: number): void;
   protected abstract applyEntry(entry: LogEntry): void;
-  /** False: the entry, and with it the log, has to wait for something else. */
+  /** Returns false if the entry, and with it the rest of the log, cannot be applied yet. */
   protected mayApply(_entry: LogEntry): boolean {
     return true;
   }
   abstract serveRead(read: Read): void;
   abstract refuseRead(read: Read): void;
-  /** Gives back every request that waits for an entry. */
+  /** Rejects every request that waits for an entry. */
   protected abstract refusePending(): void;
   /** Called when the node leaves the group. It may later have another replica of it. */
   protected leave(): void {}
@@ -693,13 +694,13 @@ export abstract class Replica<Read>
   /** Encodes the state apart from keys and values, for notes and snapshots. */
   abstract encodeHead(): Buffer;
   /**
-   * Replaces the head of the state by that of another replica. Keeps the records of slots that both have, because they may be the
-   * same, and returns their fingerprints.
+   * Replaces the state's metadata with that of another replica. Keeps the records of slots that both have, because they may be
+   * the same, and returns their fingerprints.
    */
   abstract replaceState(head: Buffer): Fingerprints;
   /** Drops the whole state. */
   protected resetState(): void {}
-  /** True: other members cannot have this state now. */
+  /** Whether the state must not be sent to other members right now. */
   get isStateWithheld(): boolean {
     return false;
   }
@@ -715,7 +716,7 @@ export abstract class Replica<Read>
     }
   }
 
-  /** Term of an entry in the log here; 0: unknown. */
+  /** Returns the term of an entry in the local log, or 0 if it is unknown. */
   termOf(index: number): number {
     return Math.max(0, this.groupLog.term(index));
   }

@@ -112,7 +112,10 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     return this.runtimes.reduce((sum, { replicasCreated }) => sum + replicasCreated, 0);
   }
 
-  /** Returns the log of a group for buckets of this replication, or else the log that represents the group as a whole. */
+  /**
+   * Returns the number of a group's log for buckets of this replication kind, or else of the log that represents the group as a
+   * whole.
+   */
   logOf(group: number, replication?: string): number {
     const map = this.#host.known.current;
     const wanted = group === 0 ? mapReplicationOf(map) : replication;
@@ -120,7 +123,7 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     return logs?.logOf(group) ?? logNumberOf(RAFT, group);
   }
 
-  /** Returns the replications with buckets whose logs requests may need besides the first one. */
+  /** Returns the log-based replication kinds, other than the first, that some bucket uses. */
   #furtherReplications(map: ClusterMap): string[] {
     return loggedReplications(map)
       .slice(1)
@@ -133,7 +136,7 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     return replica?.leading === true && replica.stateMissing ? undefined : this.#host.leaders.of(logNumber);
   }
 
-  /** Returns the obstacles to this node's readiness in the logs that requests need. */
+  /** Returns the reasons why this node is not ready, for the logs that requests need. */
   obstacles(map: ClusterMap): Obstacle[] {
     const further = this.#furtherReplications(map);
     return map.groups.flatMap((group) => {
@@ -156,7 +159,10 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     return text === undefined ? undefined : { ...at, text, isCovered: !isVoter };
   }
 
-  /** Describes that the group still has to admit this node. Nothing is missing while a departing member works in its place. */
+  /**
+   * Returns the reason to report while the group still has to admit this node. There is none while a departing member still
+   * serves in its stead.
+   */
   #vacancy({ nodes }: ClusterMap, { departing = [] }: GroupDescription): string | undefined {
     const { self, peers } = this.#host;
     const isMissed =
@@ -185,13 +191,13 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     for (const logs of this.runtimes) yield* logs.allData();
   }
 
-  /** Returns the replicas that order the writes to buckets of a replication. */
+  /** Returns the replicas on this node that lead the logs of a replication kind. */
   ledFor(replication: ReplicationName): DataReplica[] {
     const logs = this.runtimes.find((runtime) => runtime.replication === replication);
     return [...(logs?.allData() ?? [])].filter(({ leading }) => leading);
   }
 
-  /** Returns a digest of a slot in this node's replicas, which is equal for equal content; 0: the slot is empty. */
+  /** Returns a digest of a slot in this node's replicas, which is equal for equal content, and 0 for an empty slot. */
   digestOf(slot: number, group: number): number {
     let digest = 0;
     for (const logs of this.runtimes) digest ^= logs.data(group)?.machine.contents.digestOf(slot) ?? 0;
@@ -211,7 +217,7 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     for (const replica of this.replicas()) if (replica.applyBacklog) this.#host.pump.markDirty(replica);
   }
 
-  /** Lets the slot be copied from other members, because its keys in this bucket are damaged here. */
+  /** Requests a copy of the slot from other members, because its keys in this bucket are damaged here. */
   repairSlot(bucketId: number, slot: number): void {
     for (const replica of this.allData())
       if (replica.machine.buckets.has(ownerIdOf(bucketId)) && replica.machine.slotTable.isHeld(slot))
@@ -232,8 +238,8 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
   }
 
   /**
-   * Returns a function that counts the members with everything that is committed now. Undefined: this node does not lead the log,
-   * and cannot know.
+   * Returns a function that counts the members with everything that is committed now. Returns undefined if this node does not
+   * lead the log, since it cannot know then.
    */
   copiesOfCommitted(logNumber: number): (() => number | undefined) | undefined {
     const replica = this.data(logNumber);

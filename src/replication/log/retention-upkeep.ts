@@ -1,17 +1,17 @@
 /**
  * The duties of a group's leader for buckets with limits. It puts into the log which keys are removed (`quoin.evict`), and
- * accepts writes only if there is room.
+ * accepts writes only if there is space.
  *
  * Before each write that may need more memory, the used memory is compared with the limit, including writes in flight. Proposed
  * writes that are not applied yet count at their full size (as if every key were new), and proposed removals count too. So
- * removals precede the writes that need the room, in proportion to their rate, and in the log every write comes after the
- * removals that make its room.
+ * removals precede the writes that need the space, in proportion to their rate, and in the log every write comes after the
+ * removals that free its space.
  *
  * The groups of a node share a bucket's engine, and the same groups may be distributed differently on other nodes. Each leader
  * removes its group's share of the excess, and as much as its own writes add. Together they remove about the required amount.
  *
  * The elements of removed collections do not count as used, but they take memory until they are deleted. A write that needs this
- * memory is preceded by their deletion, so they cannot pile up faster than they go.
+ * memory is preceded by their deletion, so they cannot pile up faster than they are deleted.
  *
  * An engine has a limit of its own, independent of the bucket's. Close to it writes are denied before they enter the log.
  *
@@ -23,7 +23,7 @@
  * - a removal names a version, so that a key that was written in the meantime stays.
  *
  * Differences from Redis: writes to a full bucket count at their full size until they are applied, even if they overwrite a
- * value. If removals cannot keep up for the moment, a write is given back as overloaded instead of waiting.
+ * value. If removals cannot keep up for the moment, a write is rejected as overloaded instead of waiting.
  */
 import { elementsIdOf } from '../../base/key-places.js';
 import type { CommandDefinition } from '../../store/command.js';
@@ -45,7 +45,7 @@ export interface KeyAtVersion {
   readonly version: number;
 }
 
-/** How a leader treats a request. `denied`: there is no room for it, which the log records. */
+/** How a leader treats a request. `denied` means that there is no space for it, which the log records. */
 export type Admission = 'admitted' | 'denied' | 'overloaded';
 
 /** Changes of a bucket that are in the log but not applied yet. */
@@ -73,7 +73,10 @@ export type BatchUpkeep = readonly BatchPart[];
 /** A replica whose leader removes keys by commands of its own. */
 export interface RemovingReplica {
   readonly machine: GroupStateMachine;
-  /** Adds the removal of these keys to the present batch. `definition`: removes keys that still have their versions. */
+  /**
+   * Adds the removal of these keys to the current batch. `definition` is a command that removes keys only if their versions still
+   * match.
+   */
   addRemovals(bucketId: number, definition: CommandDefinition, keys: readonly KeyAtVersion[]): void;
 }
 
@@ -89,7 +92,7 @@ const IDLE_KEYS_PER_ROUND = 512;
 const MARGIN = 1 / 1024;
 /** A bucket may reach this multiple of its limit, including writes in flight. */
 const HARD_LINE = 1.02;
-/** The fraction of the remaining room that a group may use while other groups exceed their shares. */
+/** The fraction of the remaining space that a group may use while other groups exceed their shares. */
 const LEAST_SHARE = 1 / 8;
 /** A write deletes up to this multiple of its size in garbage. It is large because short elements take more than their arguments. */
 const GARBAGE_PER_GROWTH = 16;
@@ -127,8 +130,8 @@ export class RetentionUpkeep {
   }
 
   /**
-   * Makes room and removes idle keys before a request enters the log. `leadsForMs`: see `tick`. A request that `isEvaluated` in a trial
-   * gets its room afterwards, from `admitEffects`.
+   * Frees space and removes idle keys before a request enters the log. For `leadsForMs`, see `tick`. A request that `isEvaluated`
+   * in a trial gets its space afterwards, from `admitEffects`.
    */
   admit(request: PendingRequest, leadsForMs: number, isEvaluated: boolean): Admission {
     if (request.definition.name !== 'quoin.exec')
@@ -154,7 +157,7 @@ export class RetentionUpkeep {
     return 'admitted';
   }
 
-  /** Commands that are executed together either all get room, or no room is made. */
+  /** Commands that are executed together are admitted together: space is freed for all of them, or for none. */
   #admit(
     bucketId: number,
     commands: readonly TriedCommand[],
@@ -185,7 +188,7 @@ export class RetentionUpkeep {
     return this.#reserve(bucketId, keeper, growthBytes, kept);
   }
 
-  /** Makes room for the effects of a script, which add this many bytes to each bucket. */
+  /** Frees space for the effects of a script, which add this many bytes to each bucket. */
   admitEffects(growthBytes: ReadonlyMap<number, number>): Admission {
     for (const [bucketId, bytes] of growthBytes) {
       const keeper = this.#machine.retention.get(bucketId);
@@ -243,8 +246,8 @@ export class RetentionUpkeep {
   }
 
   /**
-   * Puts removals into the log until there is room for `growthBytes` more. Returns whether there is. The keys in `kept` are not
-   * removed.
+   * Puts removals into the log until there is space for `growthBytes` more. Returns whether the write is admitted. The keys in
+   * `kept` are not removed.
    */
   #makeRoom(
     bucketId: number,
@@ -287,7 +290,7 @@ export class RetentionUpkeep {
       this.#remove(bucketId, keys, bytes);
       needed -= bytes;
     }
-    // After the limit was lowered the bucket may still exceed it. A write is accepted if removals have made enough room for it.
+    // After the limit was lowered the bucket may still exceed it. A write is accepted if removals have freed enough space for it.
     if (underWay.removedBytes - removedBefore >= growthBytes) return 'admitted';
     if (keeper.usedBytes() + pending() + growthBytes <= maxMemoryBytes * HARD_LINE) return 'admitted';
     return underWay.removed.size + kept.size >= keeper.keyCount ? 'denied' : 'overloaded';
@@ -334,12 +337,12 @@ export class RetentionUpkeep {
       this.#remove(bucketId, keys.slice(from, from + IDLE_KEYS_PER_ROUND), 0);
   }
 
-  /** Returns unused memory. Every replica does this by itself. */
+  /** Releases unused memory. Every replica does this by itself. */
   tidy(): void {
     for (const keeper of this.#machine.retention.values()) keeper.tidy(TIDY_RECORDS);
   }
 
-  /** Returns the parts of the present batch when it is proposed. */
+  /** Takes the parts of the current batch when it is proposed. */
   take(): BatchUpkeep | undefined {
     if (this.#gathered.length === 0) return undefined;
     const gathered = this.#gathered;

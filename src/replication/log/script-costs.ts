@@ -1,6 +1,6 @@
 /**
  * Estimates how long scripts and transactions take, from their last runs on this node. All replicas carry out an entry without a
- * pause, so the proposer fills an entry only as far as it takes little time: otherwise a leader would be silent for too long.
+ * pause, so the proposer limits the expected run time of each entry: otherwise a leader would be silent for too long.
  */
 import { quoinEval } from '../../store/commands/quoin-eval.js';
 import { quoinExec } from '../../store/commands/quoin-exec.js';
@@ -9,7 +9,7 @@ import type { PendingRequest } from './pending.js';
 
 /** An entry is full when its scripts are expected to take this long. */
 export const FULL_ENTRY_MS = 50;
-/** Expected of a script that has not run here yet. */
+/** The expected run time of a script that has not run here yet. */
 const UNKNOWN_MS = FULL_ENTRY_MS / 2;
 /** The same script may take longer with other arguments, so a slow run is forgotten gradually. */
 const KEPT_SHARE = 0.5;
@@ -17,14 +17,14 @@ const MOST_KNOWN = 1024;
 
 type Call = Pick<PendingRequest, 'definition' | 'args'>;
 
-/** All transactions have one name. Undefined: the command is quick. */
+/** Returns the name under which a call's cost is tracked, or undefined for a quick command. All transactions share one name. */
 function nameOf({ definition, args }: Call): string | undefined {
   if (definition === quoinEval) return hashOfCall(args);
   return definition === quoinExec ? definition.name : undefined;
 }
 
 export class ScriptCosts {
-  /** Milliseconds by name, those that ran last at the end. */
+  /** Run time in milliseconds by name, with the most recently run last. */
   readonly #costs = new Map<string, number>();
 
   expectedMs(call: Call): number {
@@ -32,7 +32,7 @@ export class ScriptCosts {
     return name === undefined ? 0 : (this.#costs.get(name) ?? UNKNOWN_MS);
   }
 
-  /** An entry with these commands took this long. */
+  /** Records that an entry with these commands took `tookMs`. */
   note(calls: Iterable<Call | undefined>, tookMs: number): void {
     const names: string[] = [];
     for (const call of calls) {

@@ -1,6 +1,6 @@
 /**
- * The commands that wait for an entry from the first script on. From level 2 on the leader runs each script once, on the state as of
- * the end of its log, and the entry carries the effects (`docs/decisions/scripts-run-once.md`).
+ * The queue for a script, and all commands after it, that wait to enter the log. From level 2 on the leader runs each script
+ * once, on the state as of the end of its log, and the entry carries the effects (`docs/decisions/scripts-run-once.md`).
  *
  * Invariants:
  * - commands leave in the order in which they came. Outdated commands return to the front;
@@ -27,13 +27,13 @@ import {
 import type { PendingRequest } from './pending.js';
 import type { RetentionUpkeep } from './retention-upkeep.js';
 
-/** What a queued command takes besides its arguments. */
+/** The memory that a queued command uses besides its arguments. */
 const OVERHEAD_BYTES = 256;
 
 export interface ScriptReplica extends Pumped {
   readonly machine: GroupStateMachine;
   readonly leading: boolean;
-  /** Whether a trial would see the state that its entry meets, as far as this member can know. */
+  /** Whether a trial would see the same state that its entry will be applied to, as far as this member can know. */
   readonly isLogApplied: boolean;
   readonly host: { readonly busy: Pick<BusyNotices, 'announce'>; readonly scriptWatch: ScriptWatch };
 }
@@ -71,7 +71,7 @@ export class ScriptQueue {
   add({ bucketId, definition, args }: BucketCommand, request: PendingRequest | undefined): void {
     const sizeBytes = OVERHEAD_BYTES + sizeOfArguments(args);
     const hasScript = mayRunScript(definition, args);
-    // Joining and converting large arguments cannot be stopped in time.
+    // Joining and converting large arguments cannot be interrupted in time, so such a script counts as slow.
     const isSlow = hasScript && (definition === quoinWithPieces || sizeBytes > LIMITS.maxWholeValueBytes);
     const queued: QueuedCommand = {
       bucketId,
@@ -125,7 +125,7 @@ export class ScriptQueue {
     trial.run(commands);
     this.remove(trial.count);
     const admitted = this.#admit(trial.logged, trial.rejected);
-    // A rejection can submit further requests, so the queue must be in order by now.
+    // A rejection can submit further requests, so the queue must be consistent by now.
     for (const rejected of trial.rejected) this.#reject(rejected);
     return { commands: admitted, guardVersion: machine.lastChange.version };
   }

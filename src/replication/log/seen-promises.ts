@@ -3,7 +3,7 @@
  * acknowledged entries, and the last acknowledged entry. The record is in memory. It is needed when one of these members restarts
  * and must know whether it has lost any of this.
  *
- * Only messages count that are sent after the data on which they depend was synced: granted votes, requests for votes (which a
+ * Only messages that are sent after the data on which they depend was synced count: granted votes, requests for votes (which a
  * leader has sent), and acknowledgements. In one term a node accepts entries from only one leader, which never revokes any. So a
  * node whose state is of a later term has lost nothing, and one of the same term must still have what it acknowledged.
  */
@@ -25,7 +25,7 @@ export class SeenRaftPromises implements SeenPromises {
     return this.#byMember.get(member);
   }
 
-  /** Records the promises in a member's message. This runs for each message, so it allocates nothing. */
+  /** Records the votes and acknowledgements (promises) in a member's message. This runs for each message, so it allocates nothing. */
   note(from: MemberId, message: RaftMessage): void {
     switch (message.kind) {
       case 'append-response':

@@ -1,5 +1,5 @@
 /**
- * Determines up to where a group's log is on the disks of a majority, if members acknowledge entries before they are synced
+ * Tracks the index up to which a group's log is durable on a majority, if members acknowledge entries before they are synced
  * (`storage.sync`).
  *
  * A committed entry may then be lost when a majority loses power, and everything that depends on it would contradict the log.
@@ -38,7 +38,7 @@ export class Settlement {
     this.#index = baseIndex;
   }
 
-  /** Called when entries have been appended, which are acknowledged with the next commit. */
+  /** Called when entries have been appended. Demands a sync if they must be durable before the next commit acknowledges them. */
   appended(entries: readonly LogEntry[]): void {
     if (this.#log.syncsLater && (!this.mayForget || entries.some(settles))) this.#log.demandSync();
   }

@@ -23,19 +23,19 @@ import type { SlotFetcher } from './slot-fetcher.js';
 import { SlotJudge } from './slot-judge.js';
 import type { SlotReplica } from './slot-replica.js';
 
-/** Part of the interval after which the next comparison follows, after a start or when voters did not answer. */
+/** The fraction of the interval after which the next comparison runs following a start, or when voters did not answer. */
 const SOON = 1 / 24;
 /** Number of slots whose keys are compared one by one. */
 const MOST_LISTED_SLOTS = 4;
 const KEYS = { fingerprints: 0, versions: 1 } as const;
 
-/** Gets the results, for the node's log file. */
+/** Receives the results, for the node's log file. */
 export interface DivergenceListener {
   /** These slots differ from the majority, and are fetched again. */
   wrongSlots(group: number, slots: readonly number[]): void;
   /** Members differ in these slots, and no majority agrees. */
   undecidedSlots(group: number, slots: readonly number[]): void;
-  /** A key that differs in such a slot; version 0: the key does not exist. */
+  /** Reports a key that differs in such a slot. Version 0 means that the key does not exist. */
   differingKey(bucketId: number, key: Buffer, version: number, other: NodeId, otherVersion: number): void;
 }
 
@@ -57,7 +57,7 @@ export class SlotComparison {
   readonly #fetcher: SlotFetcher;
   readonly #judge: SlotJudge;
   #round: Round | undefined;
-  /** Fingerprints from members that have applied the entry before this one. */
+  /** Fingerprints from members that applied the comparison entry earlier than this member. */
   readonly #early = new Map<NodeId, { readonly index: number; readonly fingerprints: Fingerprints }>();
   #listed: { readonly index: number; readonly keys: ReadonlyMap<string, KeyVersion> } | undefined;
   #nextMs: number;
@@ -66,7 +66,7 @@ export class SlotComparison {
   /** Number of slots without a majority in the last comparison. */
   undecidedSlots = 0;
 
-  /** `fetcher`: gets the slots that are wrong here. */
+  /** `fetcher` refetches the slots that are wrong here. */
   constructor(replica: SlotReplica, fetcher: SlotFetcher) {
     this.#replica = replica;
     this.#fetcher = fetcher;
@@ -84,8 +84,8 @@ export class SlotComparison {
   }
 
   /**
-   * Called when the entry of a comparison has been applied. `slots`: the slots whose keys are compared; empty: compares all slots
-   * as a whole.
+   * Called when the entry of a comparison has been applied. `slots` are the slots whose keys are compared one by one; if it is
+   * empty, the fingerprints of all slots are compared.
    */
   applied(index: number, slots: readonly number[]): void {
     const { host, machine } = this.#replica;

@@ -11,11 +11,11 @@
  *
  * Invariants:
  * - slots come from members with the same history. Where applied entries can be lost, the sender's log must agree with the log
- *   here, and the slots of a new state come from the member that gave its head;
+ *   here, and the slots of a new state come from the member that sent its snapshot metadata;
  * - when no member has a slot, the leader puts together what every member can still read of it. It waits for members that are
  *   away. Records that no member can read are lost;
  * - a member with missing slots keeps its log (`Replica.checkpointed`): otherwise members that are behind would need a snapshot
- *   from it, and lose these slots, which perhaps only they still have. For the same reason it gives no state to new members,
+ *   from it, and lose these slots, which perhaps only they still have. For the same reason it sends no state to new members,
  *   because old members leave after they join;
  * - a slot counts as repaired when a checkpoint has made it durable. After a restart before that it is missing again;
  * - only slots that were damaged on this node count as repaired, because the count tells operators to replace the disk.
@@ -40,26 +40,26 @@ import {
 import type { SnapshotHead } from './snapshot-codec.js';
 import type { StateRest } from './snapshot-receiver.js';
 
-/** First pause before the next round of questions, when no member could help. It grows with each round. */
+/** The first delay before the next round of requests, when no member could help. It grows with each round. */
 const RETRY_MS = 50;
 const LONGEST_RETRY_MS = 2000;
-/** Time to wait for the first answer of a member. It doubles when the member does not answer, and the next member is asked. */
+/** The timeout for a member's first response. When it expires, it is doubled and the next member is asked. */
 const FIRST_PATIENCE_MS = 1000;
 const LONGEST_PATIENCE_MS = 8000;
 
 /** A leader hands over when slots have been missing for this long. */
 const LEADS_WITHOUT_MS = 500;
 
-/** Slots in one question for what members can still read. */
+/** The maximum number of slots in one request for salvaged records. */
 const REMAINS_AT_ONCE = 256;
 
 /** A new state whose slots are being fetched. */
 interface StateFetch {
-  /** The leader that gave the head, and the members with data according to it. */
+  /** The leader that sent the snapshot metadata, and the members with data according to it. */
   readonly from: NodeId;
   readonly members: readonly NodeId[];
   readonly baseIndex: number;
-  /** Slots still to be fetched, with the fingerprint of the old content here; 0: the old content is of no use. */
+  /** Slots still to be fetched, with the fingerprint of the old content here, or 0 if that content is of no use. */
   readonly left: Map<number, number>;
   /** The newest entry that any fetched slot reflects. */
   reflectsIndex: number;
@@ -68,14 +68,14 @@ interface StateFetch {
 export class SlotFetcher implements SlotTarget, StateRest {
   readonly keepsOldContent = true;
   readonly #replica: SlotReplica;
-  /** The only members that are known to have the right content of a slot. Absent: any member may have it. */
+  /** For each slot, the only members that are known to have the right content. Any member may have a slot that is not listed. */
   readonly #sources = new Map<number, readonly NodeId[]>();
   #state: StateFetch | undefined;
   readonly #outlines: SlotOutlines;
   #transfer: SlotReceiver | undefined;
   /** Position of the member to ask next. */
   #turn = 0;
-  /** Number of empty answers in a row. */
+  /** Number of consecutive empty responses. */
   #refusals = 0;
   /** Members that had none of the needed slots, and how many slots were needed then. */
   readonly #refusedBy = new Set<NodeId>();
@@ -97,7 +97,8 @@ export class SlotFetcher implements SlotTarget, StateRest {
   }
 
   /**
-   * Declares slots missing. False: there is no other member. `isCurrent`: the content here is right, except for damaged records.
+   * Declares slots missing. Returns false if there is no other member. `isCurrent` means that the content here is right, except
+   * for damaged records.
    */
   repair(slots: Iterable<number>, isCurrent = false): boolean {
     if (this.#replica.otherMembers().length === 0) return false;
@@ -106,7 +107,7 @@ export class SlotFetcher implements SlotTarget, StateRest {
     return true;
   }
 
-  /** Declares slots missing that only these nodes are known to have right. */
+  /** Declares slots missing, each with the only nodes that are known to have its right content. */
   repairFrom(sources: ReadonlyMap<number, readonly NodeId[]>): void {
     for (const [slot, nodes] of sources) this.#sources.set(slot, nodes);
     this.repair(sources.keys());
@@ -143,7 +144,7 @@ export class SlotFetcher implements SlotTarget, StateRest {
       : undefined;
   }
 
-  /** Slots that could not be fetched are missing from now on. */
+  /** Ends the fetch of a new state. Slots that could not be fetched count as missing from now on. */
   endState(): void {
     const left = [...(this.#state?.left.keys() ?? [])];
     this.#state = undefined;
@@ -152,7 +153,7 @@ export class SlotFetcher implements SlotTarget, StateRest {
     this.#replica.machine.slotRepairs.causes.markUndamaged(left);
   }
 
-  // Questions
+  // Requests
 
   get #wantedSlots(): WantedSlot[] {
     const { slotTable, missingSlots, slotRepairs } = this.#replica.machine;
@@ -192,7 +193,7 @@ export class SlotFetcher implements SlotTarget, StateRest {
         this.#outlines.clear();
         return;
       }
-      // Also while no member is connected: a member that connects later may have the state as of now, and nothing newer.
+      // This is done even while no member is connected: one that connects later may have the state as of now, and nothing newer.
       machine.awaitMissing(appliedIndex);
     }
     this.#transfer?.tick(nowMs);
@@ -240,7 +241,7 @@ export class SlotFetcher implements SlotTarget, StateRest {
     const reachable = this.#members.filter((node) => host.peers.connected(node));
     const node = reachable[this.#turn % Math.max(1, reachable.length)];
     if (node === undefined) return;
-    // If no answer comes, the next member is asked.
+    // If no response comes, the next member is asked.
     this.#turn++;
     const takesRemains = this.#takesRemains;
     const wanted = this.#wantedSlots.filter(({ slot }) =>
@@ -276,28 +277,31 @@ export class SlotFetcher implements SlotTarget, StateRest {
     this.#look(this.#replica.host.env.clock.monotonicMs());
   }
 
-  /** The sender reports that the transfer is still in progress. */
+  /** Handles the sender's keepalive, which says that the transfer is still in progress. */
   reassured(from: NodeId, body: Buffer): void {
     const transfer = this.#transfer;
     if (transfer?.from === from && transfer.transferId === decode(SLOT_PROGRESS, body).transferId)
       transfer.lastHeardMs = this.#replica.host.env.clock.monotonicMs();
   }
 
-  /** Entries have been applied. Chunks may have been waiting for them. */
+  /** Called when entries have been applied, since chunks may have been waiting for them. */
   applied(): void {
     if (this.#transfer === undefined) return;
     this.#transfer.take();
     this.#look(this.#replica.host.env.clock.monotonicMs());
   }
 
-  // Answers for the rest of the replica
+  // Status for the rest of the replica
 
-  /** Does this fetcher need frequent ticks now? */
+  /** Whether this fetcher needs frequent ticks now. */
   get isBusy(): boolean {
     return this.#transfer !== undefined || !this.#outlines.isEmpty || this.#remains.isSurveying;
   }
 
-  /** Called regularly on the leader. Should another member lead, because it may have the slots that are missing here? */
+  /**
+   * Called regularly on the leader. Returns whether another member should lead, because it may have the slots that are missing
+   * here.
+   */
   shouldHandOver(nowMs: number): boolean {
     if (this.#replica.machine.missingSlots.size === 0) {
       this.#ledWithoutSinceMs = undefined;
@@ -308,7 +312,7 @@ export class SlotFetcher implements SlotTarget, StateRest {
     return hasAnyoneMore && nowMs - this.#ledWithoutSinceMs >= LEADS_WITHOUT_MS;
   }
 
-  /** Does no connected member have any of the slots that are needed here? */
+  /** Whether no connected member has any of the slots that are needed here. */
   get isNobodyBetter(): boolean {
     const { host } = this.#replica;
     return this.#members.every((node) => this.#refusedBy.has(node) || !host.peers.connected(node));
@@ -320,7 +324,7 @@ export class SlotFetcher implements SlotTarget, StateRest {
     );
   }
 
-  /** Does this replica have every slot that the member could give? */
+  /** Returns whether this replica has every slot that the member could send. */
   hasAllOf(node: NodeId): boolean {
     return this.#replica.machine.missingSlots.size === 0 || this.#refusedBy.has(node);
   }
@@ -390,7 +394,7 @@ export class SlotFetcher implements SlotTarget, StateRest {
   }
 
   slotLeft(slot: number): void {
-    // For a missing slot the log here will say so.
+    // Only a new state needs this: for a missing slot, the local log will record that it has left.
     if (this.#state?.left.delete(slot) === true) this.#replica.machine.leaveSlot(slot);
   }
 

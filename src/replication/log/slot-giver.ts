@@ -1,9 +1,10 @@
 /**
- * Answers questions for slots (`slot-sender.ts`): of other members of this group, and of members of groups that will get slots of
- * this one. There is at most one transfer to each member of this group, and one for each slot to each member of another group.
+ * Serves requests for slots (`slot-sender.ts`), both from other members of this group and from members of the target groups of
+ * slot migrations. There is at most one transfer to each member of this group, and one for each slot to each member of another
+ * group.
  *
  * Invariants:
- * - the state here must be as new as the asking member needs, or must have ended with the same change;
+ * - the state here must be as new as the requesting member needs, or must have ended with the same change;
  * - all transfers end before the state here is replaced.
  */
 import { decode } from '../../base/codec.js';
@@ -16,7 +17,7 @@ import { SLOT_PROGRESS, SLOT_QUESTION, type SlotQuestion } from './slot-transfer
 
 export class SlotGiver {
   readonly #replica: SlotReplica;
-  /** By receiver and number of the transfer. */
+  /** The active transfers, keyed by receiver and transfer id. */
   readonly #senders = new Map<string, SlotSender>();
   /** The name of the latest transfer for each purpose. */
   readonly #latest = new Map<string, string>();
@@ -25,7 +26,7 @@ export class SlotGiver {
     this.#replica = replica;
   }
 
-  /** A member asks for slots. The answer may contain none. */
+  /** Handles a member's request for slots. The response may contain none. */
   asked(from: NodeId, body: Buffer): void {
     const question = decode(SLOT_QUESTION, body);
     const { host, isReady, appliedIndex } = this.#replica;
@@ -33,10 +34,10 @@ export class SlotGiver {
     const name = nameOf(from, transferId);
     if (movement !== undefined) {
       this.#senders.get(name)?.repeated(question, host.env.clock.monotonicMs());
-      // A transfer that is not known here any more has to start from the beginning, as another one.
+      // A repeated request never starts a transfer. If the transfer is no longer known here, the requester has to start a new one.
       if (this.#senders.has(name) || movement.isRepeated) return;
     }
-    // Earlier answers are still in the queue to this member.
+    // Earlier responses are still queued for this member.
     if (host.peers.queuedBytes(from) > LIMITS.maxSlotWindowBytes) return;
     const purpose = purposeOf(from, question);
     this.#end(this.#latest.get(purpose));
@@ -57,7 +58,7 @@ export class SlotGiver {
     return this.#senders.size > 0;
   }
 
-  /** Set if the state here is an old one, and no entry up to `since` has changed it. */
+  /** Returns `since` if the state here is an old one that no entry up to `since` has changed, and otherwise undefined. */
   #asOf({ since, lastChange }: SlotQuestion): number | undefined {
     const { hasOldState, machine } = this.#replica;
     return hasOldState && isSameChange(machine.lastChange, lastChange) ? since : undefined;
@@ -85,7 +86,7 @@ export class SlotGiver {
   }
 }
 
-/** A new transfer replaces the one before it for the same purpose. */
+/** Returns the purpose of a transfer. A new transfer replaces the previous one with the same purpose. */
 function purposeOf(receiver: NodeId, { movement, slots }: SlotQuestion): string {
   return movement === undefined ? receiver : `${receiver}/${movement.logNumber}/${slots[0]?.slot}`;
 }

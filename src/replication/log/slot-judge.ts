@@ -39,7 +39,7 @@ export class SlotJudge {
     return { wrong, undecided };
   }
 
-  /** The fingerprint that more than half of all voters have. Voters without a report count too. */
+  /** Returns the fingerprint that more than half of all voters have. Voters without a report count towards the total. */
   majorityOf(holders: Holders, voterCount: number): number | undefined {
     for (const [fingerprint, nodes] of holders) if (nodes.length * 2 > voterCount) return fingerprint;
     return undefined;

@@ -1,11 +1,11 @@
 /**
- * Computes the outlines of large slots that this replica is about to ask for (`store/slots/slot-outline.ts`), some sections in each
- * turn. The content of these slots does not change meanwhile.
+ * Computes the summaries (section fingerprints) of large slots that this replica is about to request
+ * (`store/slots/slot-outline.ts`), a few sections per loop iteration. The content of these slots does not change meanwhile.
  */
 import type { SlotOutline } from '../../store/slots/slot-outline.js';
 import type { GroupStateMachine } from '../../store/types.js';
 
-/** Sections that one turn compares. */
+/** The number of sections that one loop iteration processes. */
 const SECTIONS_AT_ONCE = 16;
 const NO_SECTIONS: readonly number[] = [];
 
@@ -23,7 +23,7 @@ export class SlotOutlines {
     this.#machine = machine;
   }
 
-  /** Fingerprints of the sections of a slot, none for a small slot. Undefined: they are still being computed. */
+  /** Returns the fingerprints of a slot's sections: none for a small slot, and undefined while they are still being computed. */
   sectionsOf(slot: number): readonly number[] | undefined {
     const since = this.#machine.slotRepairs.sinceOf(slot);
     const known = this.#outlines.get(slot);

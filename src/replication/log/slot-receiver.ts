@@ -3,9 +3,9 @@
  * which slots.
  *
  * Invariants:
- * - chunks are put in place in order, each when the target allows it. At most one window of chunks waits;
+ * - chunks are installed in order, each when the target allows it. At most one window of chunks waits;
  * - a slot replaces the content here only when all of its parts have arrived. The transfer may break off, and the old content may
- *   be all that is left of the slot in the group. A slot above `LIMITS.maxGatheredSlotBytes` is an exception, and is put in place
+ *   be all that is left of the slot in the group. A slot above `LIMITS.maxGatheredSlotBytes` is an exception, and is installed
  *   part by part;
  * - the sender waits for the disk here: the amount of data that is not written back yet is bounded.
  */
@@ -21,13 +21,13 @@ import { CONTENT, SLOT_PROGRESS, type SlotChunk } from './slot-transfer-codec.js
 /** While chunks wait here, the sender gets a message at this interval, so that it does not give up. */
 const REASSURE_MS = 500;
 
-/** The replica that gets the slots. It ignores slots that it does not need any more. */
+/** The replica that receives the slots. It ignores slots that it does not need any more. */
 export interface SlotTarget {
-  /** Is the old content kept until all parts of a slot have arrived? */
+  /** Whether the old content is kept until all parts of a slot have arrived. */
   readonly keepsOldContent: boolean;
-  /** Can the chunk be put in place now? */
+  /** Returns whether the chunk can be installed now. */
   mayPlace(chunk: SlotChunk): boolean;
-  /** Called before a chunk is put in place. False: the sender has another history. */
+  /** Called before a chunk is installed. Returns false if the sender's log has diverged from this one. */
   placing(chunk: SlotChunk): boolean;
   placePart(slot: number, part: Buffer): void;
   /** Called after the last part. The slot is as of entry `reflects`. */
@@ -35,7 +35,7 @@ export interface SlotTarget {
   slotLeft(slot: number): void;
   /** Called after each chunk. */
   chunkPlaced(): void;
-  /** What the sender can still read of slots that are missing there too. */
+  /** Receives the records that the sender could salvage from slots that are missing there too. */
   placeRemains(from: NodeId, chunk: SlotChunk, parts: readonly SlotRemainsPart[]): void;
 }
 
@@ -51,10 +51,10 @@ export class SlotReceiver {
   readonly #target: SlotTarget;
   readonly from: NodeId;
   readonly transferId: number;
-  /** Chunks that have arrived and are not in place yet. */
+  /** Chunks that have arrived and are not installed yet. */
   #waiting: SlotChunk[] = [];
   #next = 0;
-  /** The sender knows that chunks before this one are in place. It sends one window more than that. */
+  /** The sender has been told that the chunks before this one are installed. It sends up to one window beyond that. */
   #acknowledged = 0;
   #gathered: GatheredSlot | undefined;
   #nextReassuranceMs = 0;
@@ -62,7 +62,7 @@ export class SlotReceiver {
   /** Slots of which the sender has sent content. */
   readonly given = new Set<number>();
   hasGivenRemains = false;
-  /** Are only recent changes of the slot left? */
+  /** Whether only recent changes of the slot are left to transfer. */
   hasNearlyAll = false;
   isOver = false;
 
@@ -75,7 +75,7 @@ export class SlotReceiver {
     this.lastHeardMs = host.env.clock.monotonicMs();
   }
 
-  /** Has any chunk arrived? */
+  /** Whether any chunk has arrived. */
   get hasBegun(): boolean {
     return this.#next + this.#waiting.length > 0;
   }
@@ -90,7 +90,7 @@ export class SlotReceiver {
     else if (this.#waiting.length === 0) this.#acknowledge();
   }
 
-  /** Puts the waiting chunks in place, as far as the target allows it. */
+  /** Installs the waiting chunks, as far as the target allows it. */
   take(): void {
     const before = this.#next;
     for (let chunk = this.#waiting[0]; chunk !== undefined; chunk = this.#waiting[0]) {
@@ -154,7 +154,7 @@ export class SlotReceiver {
     if (content === CONTENT.lastPart) this.#gathered = undefined;
   }
 
-  /** While the disk here is behind, the acknowledgement names no new chunk. */
+  /** Sends an acknowledgement. For backpressure, it does not advance while the local disk is behind. */
   #acknowledge(): void {
     const { peers, pump, env } = this.#host;
     if (this.isOver || this.#host.checkpointer.mayApplyNext()) this.#acknowledged = this.#next;

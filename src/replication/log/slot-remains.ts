@@ -1,10 +1,11 @@
 /**
- * Puts together slots that no member has, from the records that each member can still read. This is the work of the leader, and the
- * last resort: records that no member can read are lost.
+ * Reassembles slots that no member has intact, from the records that each member can still read. This is the work of the leader,
+ * and the last resort: records that no member can read are lost.
  *
- * A slot can be of any size: it is read, sent and put in place part by part.
+ * A slot can be of any size: it is read, sent and installed part by part.
  *
- * Invariant: a slot is complete only when every other member has sent what it can read, including members that are away for a while.
+ * Invariant: a slot is complete only when every other member has sent what it can read, including members that are away for a
+ * while.
  */
 import { describePart } from '../../engine/damage.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -15,7 +16,7 @@ import type { GroupStateMachine } from '../../store/types.js';
 import type { ReplicaHost } from './replica-host.js';
 import type { SlotChunk } from './slot-transfer-codec.js';
 
-/** A part of what a member can still read of a slot. */
+/** One part of the records that a member has salvaged from a slot. */
 export interface SlotRemainsPart {
   readonly slot: number;
   readonly part: RemainsPart;
@@ -53,7 +54,7 @@ export class SlotRemains {
     return this.#givers.get(slot)?.has(node) === true;
   }
 
-  /** Is damage being searched here? */
+  /** Whether a scan for local damage is still in progress. */
   get isSurveying(): boolean {
     for (const survey of this.#surveys.values()) if (!survey.isComplete) return true;
     return false;
@@ -65,7 +66,10 @@ export class SlotRemains {
     this.#open.clear();
   }
 
-  /** Reads on in these slots, and returns those whose damage here is completely known. Only then can the gaps be filled. */
+  /**
+   * Continues the damage scan of these slots, and returns those whose local damage is completely known. Only then can the gaps be
+   * filled.
+   */
   surveyed<Slot extends { readonly slot: number }>(slots: readonly Slot[]): Slot[] {
     let leftBytes = SURVEYED_BYTES;
     return slots.filter(({ slot }) => {
@@ -76,7 +80,7 @@ export class SlotRemains {
     });
   }
 
-  /** Adds parts of what a member can still read of missing slots. `others`: all members beside this one. */
+  /** Adds parts of the records that a member has salvaged from missing slots. `others` are all members except this one. */
   add(
     from: NodeId,
     { buckets }: SlotChunk,
@@ -88,7 +92,7 @@ export class SlotRemains {
     const complete: number[] = [];
     for (const { slot, part } of parts) {
       if (part.isFirst) this.#open.add(slot);
-      // An earlier part has been refused, so the member is asked again.
+      // An earlier part was rejected, so the member will be asked again.
       if (!this.#open.has(slot)) continue;
       const outcome = slotRepairs.addRemains(slot, part, bucketIds);
       if (outcome === 'newer') this.#givers.delete(slot);

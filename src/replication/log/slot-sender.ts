@@ -38,7 +38,7 @@ interface SentChunk {
   readonly sizeBytes: number;
 }
 
-/** Follows the last part of a slot. */
+/** The metadata that follows the last part of a slot. */
 interface SlotState {
   /** The slot is as of this entry. */
   readonly reflects: number;
@@ -57,11 +57,11 @@ export class SlotSender {
   #unacknowledged: SentChunk[] = [];
   #unacknowledgedBytes = 0;
   #nextNumber = 0;
-  /** Position of the next slot in the question. */
+  /** Position of the next slot in the request. */
   #nextSlot = 0;
-  /** The slot that has been sent in part. */
+  /** The slot that has been partly sent. */
   #open: { readonly stream: SlotStream; state: SlotState | undefined } | undefined;
-  /** The same for a slot that is missing here. */
+  /** The reader for a partly sent slot that is missing here, of which only salvaged records are sent. */
   #remains: RemainsReader | undefined;
   #lastHeardMs: number;
   #lastSentMs: number;
@@ -89,12 +89,12 @@ export class SlotSender {
     return this.#nextNumber > 0 && this.#nextSlot >= this.#question.slots.length;
   }
 
-  /** The receiver asks again: it waits for the end of a slot, which may have been frozen since. */
+  /** Handles a repeated request: the receiver is waiting for the end of a slot, which may have been frozen since. */
   repeated(question: SlotQuestion, nowMs: number): void {
     this.#question = question;
     this.#lastHeardMs = nowMs;
     this.#fill();
-    // A member that lacks the freeze may be cut off from its group. Its silence makes the receiver ask another one.
+    // Without the freeze this member may be cut off from its group, so it stays silent and the receiver asks another one.
     if (question.since === 0 || this.#mayEnd) this.#reassure();
   }
 
@@ -103,7 +103,7 @@ export class SlotSender {
     return this.#question.movement?.logNumber ?? this.#replica.logNumber;
   }
 
-  /** Can the slot be sent up to its end? One that moves to another group must be frozen, which the question confirms. */
+  /** Whether the slot can be sent to its end. A migrating slot must be frozen first, which the request confirms. */
   get #mayEnd(): boolean {
     const { movement, since, slots } = this.#question;
     if (movement === undefined) return true;
@@ -112,14 +112,14 @@ export class SlotSender {
     return this.#replica.machine.slotTable.isFrozenOnNode(wanted.slot, wanted.move);
   }
 
-  /** Does the transfer of a moving slot wait for the freeze, or for its turn? */
+  /** Whether the transfer of a migrating slot is waiting for the freeze, or for the rate limit. */
   get #isHeldBack(): boolean {
     if (this.#question.movement === undefined || this.#mayEnd) return false;
     const { host } = this.#replica;
     return this.#open?.stream.isNearEnd === true || !host.slots.pace.mayGive(host.env.clock.monotonicMs());
   }
 
-  /** The receiver has processed all chunks before `next`. */
+  /** Records that the receiver has processed all chunks before `next`. */
   acknowledged(next: number, nowMs: number): void {
     this.#lastHeardMs = nowMs;
     this.#lastSentMs = nowMs;
@@ -128,7 +128,7 @@ export class SlotSender {
     this.#fill();
   }
 
-  /** Sends chunks again when needed. False: the receiver has been silent for too long. */
+  /** Resends chunks when needed. Returns false if the receiver has been silent for too long. */
   tick(nowMs: number): boolean {
     if (this.#outbox.isWaiting) {
       // The link is slow: nothing is lost, and the receiver cannot answer yet. When a link fails its queue is dropped.
@@ -220,7 +220,7 @@ export class SlotSender {
     this.#transmit(chunk);
   }
 
-  /** False: this replica cannot send the slot now. */
+  /** Writes the next part of a slot. Returns false if this replica cannot send the slot now. */
   #writeSlot(
     writer: PartsWriter,
     { slot, move, fingerprint, sections }: WantedSlot,
@@ -238,11 +238,11 @@ export class SlotSender {
       this.#writeRemains(writer, slot);
       return true;
     }
-    // The slot may have become whole since its first part.
+    // The slot may have been repaired since its first part was sent.
     this.#remains = undefined;
     const stateNow = (): SlotState => ({
       reflects: this.#asOf ?? machine.reflectedIndexOf(slot, this.#replica.appliedIndex),
-      // Another group gets the history with the entry by which it adopts the slot.
+      // A target group gets the history with the entry that imports the slot.
       history: movement === undefined ? encodeHistory(slot) : NO_HISTORY,
     });
     if (
@@ -284,7 +284,7 @@ export class SlotSender {
     if (this.#remains.isDone) this.#remains = undefined;
   }
 
-  /** Does this node have the slot for its present group, or as that group has frozen it? */
+  /** Returns whether this node has the slot, either owned by its current group or frozen by that group for this migration. */
   #mayGive(slot: number, move: number): boolean {
     const { slotTable } = this.#replica.machine;
     return (

@@ -1,5 +1,5 @@
 /**
- * The messages by which members of a group exchange slots: a question, the answer in chunks, and reports about the progress.
+ * The messages by which members of a group exchange slots: a request, the response in chunks, and progress reports.
  *
  *   chunk = transferId | number | isLast u8 | index | term | count | bucket* | count u32 | (slot u16 | content u8 | rest)*
  *           rest of `same`: state; of `part`: part; of `lastPart`: part | state; of `remains`: a part of them (`store/slots/remains.ts`)
@@ -38,21 +38,24 @@ export const CONTENT = {
   nearlyAll: 5,
 } as const;
 
-/** A slot in a question. `move`: the movement that brought the slot to the group. */
+/** A slot in a request. `move` is the migration that brought the slot to the group. */
 export interface WantedSlot extends SlotMove {
-  /** Fingerprint of the content that the asking member has (`store/slots/fingerprints.ts`); 0: unknown. */
+  /** The fingerprint of the requester's content (`store/slots/fingerprints.ts`); 0 if it is unknown. */
   readonly fingerprint: number;
   /** Fingerprints of the sections of a large slot (`store/slots/slot-stream.ts`). */
   readonly sections: readonly number[];
 }
 
-/** In questions of a member whose group will get the slot. It is sent while its present group serves it. */
+/**
+ * The extra fields in a request from a member of a migration's target group. The slot is sent while the source group still serves
+ * it.
+ */
 export interface SlotMovementQuestion {
-  /** Number of the asking member's log. */
+  /** The number of the requester's log. */
   readonly logNumber: number;
-  /** Term of the entry `since`, as of which the slot is frozen. Where `since` is 0 it is not. */
+  /** The term of the entry `since`, as of which the slot is frozen. If `since` is 0, the slot is not frozen yet. */
   readonly term: number;
-  /** The transfer has begun. */
+  /** Whether this request continues a transfer that has already begun. */
   readonly isRepeated: boolean;
 }
 
@@ -60,9 +63,9 @@ export interface SlotQuestion {
   readonly transferId: number;
   /** The slots must be as of this entry or a later one. */
   readonly since: number;
-  /** The last change of the asking member's state as of `since`. */
+  /** The last change of the requester's state as of `since`. */
   readonly lastChange: LastChange;
-  /** True: no member has the slots, and the sender should send what it can still read. */
+  /** Whether no member has the slots intact, so that the sender should send what it can salvage. */
   readonly takesRemains: boolean;
   readonly slots: readonly WantedSlot[];
   readonly movement: SlotMovementQuestion | undefined;
@@ -84,11 +87,11 @@ export interface SlotChunk {
   /** Counts the chunks of the transfer from 0. */
   readonly number: number;
   readonly isLast: boolean;
-  /** The newest entry that any content of the chunk reflects, and its term; 0: unknown. */
+  /** The newest entry that any content of the chunk reflects, and its term (0 if unknown). */
   readonly index: number;
   readonly term: number;
   readonly buckets: readonly BucketDescription[];
-  /** Positioned at the number of slots, which their contents follow. */
+  /** A reader positioned at the slot count, which is followed by the slots' contents. */
   readonly reader: ByteReader;
 }
 
@@ -105,7 +108,7 @@ export function decodeSlotChunk(body: Buffer): SlotChunk {
 
 export interface SlotProgress {
   readonly transferId: number;
-  /** From the receiver: all chunks before this one are in place. From the sender always 0: the transfer is still in progress. */
+  /** From the receiver: all chunks before this one are installed. From the sender it is always 0, and the message is a keepalive. */
   readonly next: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The messages of a snapshot: a member replaces its state by a newer one. The leader sends the head, the member fetches the slots
- * from any members (`slot-fetcher.ts`), and then the leader confirms that the log can continue.
+ * The messages of a snapshot: a member replaces its state by a newer one. The leader sends the snapshot metadata (`head`), the
+ * member fetches the slots from any members (`slot-fetcher.ts`), and then the leader confirms that the log can continue.
  */
 import { buffer, type Codec, mapped, record, u8, variants, varint } from '../../base/codec.js';
 import { decodeConfiguration, encodeConfiguration } from '../../protocol/configuration-codec.js';
@@ -57,7 +57,7 @@ export const PHASE = {
   durable: 2,
 } as const;
 
-/** From the member. */
+/** A member's progress report to the leader. */
 export interface SnapshotAcknowledgement {
   readonly snapshotId: number;
   readonly phase: number;

@@ -1,12 +1,12 @@
 /**
- * Replaces the state of this member by that of the leader (`snapshot-sender.ts`). The leader sends the head, and the slots come
- * from any members (`slot-fetcher.ts`). The member reports success only when the new state is durable.
+ * Replaces the state of this member by that of the leader (`snapshot-sender.ts`). The leader sends the snapshot metadata, and the
+ * slots come from any members (`slot-fetcher.ts`). The member reports success only when the new state is durable.
  *
  * Invariants:
- * - from the head to the durable end the state counts as missing: this member does not apply entries, answer reads, or checkpoint
- *   the state as complete;
+ * - from the arrival of the metadata until the new state is durable, the state counts as missing: this member does not apply
+ *   entries, answer reads, or checkpoint the state as complete;
  * - messages of an older term or of another snapshot have no effect;
- * - a state from before the beginning of the log here is refused. The log could not continue from it, and the node could not
+ * - a state from before the beginning of the log here is rejected. The log could not continue from it, and the node could not
  *   start again with it.
  */
 import { decode } from '../../base/codec.js';
@@ -25,11 +25,11 @@ import {
 /** Interval of reports to the leader, so that it does not give up. */
 const REASSURE_MS = 500;
 
-/** The part of a state that does not come with the head. */
+/** The part of a state that does not come with the snapshot metadata. */
 export interface StateRest {
-  /** Called when the head is in place. `held`: fingerprints of the old slots. */
+  /** Called when the metadata is installed. `held` has the fingerprints of the old slots. */
   beginState(from: NodeId, snapshot: SnapshotHead, held: Fingerprints): void;
-  /** Undefined: not everything has been fetched. */
+  /** The result of the fetch; undefined while it is incomplete. */
   readonly stateProgress: { readonly reflectsIndex: number; readonly lackedSlots: number } | undefined;
   /** Called before the log continues. */
   endState(): void;
@@ -39,19 +39,20 @@ export interface StateRest {
 export interface ReceivingReplica {
   readonly logNumber: number;
   readonly host: ReplicaHost;
-  /** Undefined: the state consists of the head alone. */
+  /** Undefined if the state consists of its metadata alone. */
   readonly restOfState: StateRest | undefined;
   /** Entries up to this one are applied, or were applied before the state was lost. An older snapshot is of no use. */
   readonly appliedIndex: number;
-  /** Is there no complete state? */
+  /** Whether the replica lacks a complete state. */
   readonly stateMissing: boolean;
   status(): LogStatus;
   /** Called before the old state is replaced. */
   beginSnapshot(): void;
-  /** Replaces the head of the state. Returns the fingerprints of the old slots. */
+  /** Replaces the state's metadata. Returns the fingerprints of the old slots. */
   replaceState(head: Buffer): Fingerprints;
   /**
-   * The state is complete as of the base index: makes it durable, continues the log from there, and calls `done` with the result.
+   * Called when the state is complete as of the base index. Makes it durable, continues the log from there, and calls `done` with
+   * the result.
    */
   installSnapshot(snapshot: SnapshotHead, done: (ok: boolean) => void): void;
 }
@@ -73,7 +74,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Is a snapshot in progress? One from an earlier leader does not count, because the log of the current leader may begin later.
+   * Whether a snapshot is in progress. One from an earlier leader does not count, because the log of the current leader may begin
+   * later.
    */
   get isActive(): boolean {
     const incoming = this.#incoming;
@@ -122,7 +124,8 @@ export class SnapshotReceiver {
     const replica = this.#replica;
     const { from, snapshot } = incoming;
     if (snapshot.baseIndex <= replica.appliedIndex) {
-      // This member has as much already, and says so. Otherwise the leader would repeat the snapshot instead of sending entries.
+      // This member is already at least as far, and says so. Otherwise the leader would repeat the snapshot instead of sending
+      // entries.
       if (!replica.stateMissing) this.#answer(incoming, PHASE.durable);
       return;
     }

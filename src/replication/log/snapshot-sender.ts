@@ -1,7 +1,7 @@
 /**
- * Gives the group's state to a member whose log ends before the leader's log begins (Raft section 7). This leader sends the head
- * of the state: everything except keys and values. The member fetches the slots from any members (`slot-fetcher.ts`) and reports
- * when it has them. Until then the leader keeps its log from the base index on.
+ * Sends the group's state to a member whose log ends before the leader's log begins (Raft section 7). This leader sends the
+ * snapshot metadata: everything except keys and values. The member fetches the slots from any members (`slot-fetcher.ts`) and
+ * reports when it has them. Until then the leader keeps its log from the base index on.
  *
  * Invariant: the member's log continues only when every entry that its slots reflect is safe from a power failure.
  */
@@ -24,14 +24,17 @@ const GIVE_UP_MS = 15_000;
 /** A member that asks for a snapshot after a silence of this length has forgotten this one. */
 const UNHEARD_MS = 2000;
 
-/** The replica whose state is given. */
+/** The replica whose state is sent. */
 export interface SendingReplica {
   readonly logNumber: number;
   readonly host: ReplicaHost;
   readonly core: Pick<LogCore, 'configurationAt'>;
-  /** Is the log up to this index safe from a power failure? */
+  /** Returns whether the log up to this index is safe from a power failure. */
   isSettled(index: number): boolean;
-  /** Does the member have nothing of what is missing or damaged here? It loses its old content with the old state. */
+  /**
+   * Returns whether the peer has none of the data that is missing or damaged here. The peer loses its old content with its old
+   * state.
+   */
   hasAllOf(peer: NodeId): boolean;
 }
 
@@ -45,7 +48,7 @@ export class SnapshotSender {
   #lastHeardMs = 0;
   #lastSentMs = 0;
   #isAnswered = false;
-  /** The last report of a member that waits for the end. */
+  /** The last report of a member that has fetched all slots and waits for the `end` message. */
   #fetched: SnapshotAcknowledgement | undefined;
   state: 'sending' | 'done' | 'failed' = 'sending';
 

@@ -13,14 +13,14 @@ import { SNAPSHOT_ACKNOWLEDGEMENT, SNAPSHOT_MESSAGE } from './snapshot-codec.js'
 import { type ReceivingReplica, SnapshotReceiver } from './snapshot-receiver.js';
 import { type SendingReplica, SnapshotSender } from './snapshot-sender.js';
 
-/** A replica as its outgoing and incoming snapshots use it. */
+/** The view of a replica that its outgoing and incoming snapshots use. */
 export interface SnapshotReplica extends ReceivingReplica, SendingReplica, LogOwner {
   readonly host: ReplicaHost;
-  /** True: other members cannot have this state now. */
+  /** Whether the state must not be sent to other members right now. */
   readonly isStateWithheld: boolean;
   encodeHead(): Buffer;
   termOf(index: number): number;
-  /** An outgoing snapshot has ended. The peer has the state as of `index`; undefined: the snapshot failed. */
+  /** Called when an outgoing snapshot has ended. The peer has the state as of `index`, which is undefined if the snapshot failed. */
   snapshotFinished(peer: NodeId, index: number | undefined): void;
 }
 
@@ -73,7 +73,10 @@ export class SnapshotTransfers {
     return this.#senders.has(peer);
   }
 
-  /** A member asks for the state. False: the state here is not newer than the member's, and the member has to ask again. */
+  /**
+   * Handles a member's request for the state. Returns false if the state here is not newer than the member's, which then has to
+   * ask again.
+   */
   requested(from: NodeId, body: Buffer, term: number): boolean {
     const knownIndex = new ByteReader(body).varint();
     // A member that asks is not receiving anything. It may have restarted and forgotten the snapshot in progress.
@@ -117,7 +120,7 @@ export class SnapshotTransfers {
     }
   }
 
-  /** Asks the leader for a state from time to time, unless a snapshot is in progress. True: the question was sent. */
+  /** Asks the leader for a state from time to time, unless a snapshot is in progress. Returns whether a request was sent. */
   seek(leader: NodeId, nowMs: number): boolean {
     if (nowMs < this.#nextAskMs || this.#receiver.isActive) return false;
     this.#nextAskMs = nowMs + ASK_INTERVAL_MS;
@@ -134,7 +137,7 @@ export class SnapshotTransfers {
     if (state !== 'sending') this.#finish(peer, state === 'done' ? baseIndex : undefined);
   }
 
-  /** `index`: the peer has the state as of this entry; undefined: the snapshot failed. */
+  /** Ends an outgoing snapshot. The peer has the state as of `index`, which is undefined if the snapshot failed. */
   #finish(peer: NodeId, index: number | undefined): void {
     this.#senders.delete(peer);
     this.#replica.snapshotFinished(peer, index);

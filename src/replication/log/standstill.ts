@@ -27,7 +27,7 @@ export interface LeaderlessMember {
   readonly away: readonly NodeId[];
 }
 
-/** Returns undefined when the group may have a leader soon, or when absent members return. */
+/** Returns the explanation, or undefined if the group may get a leader by itself, either soon or once absent members return. */
 export function standstillOf(member: LeaderlessMember): string | undefined {
   const { configuration, memberIds, lacksState, othersLackState, isBehindOthers, away } = member;
   if (away.length > 0)

@@ -1,4 +1,4 @@
-/** Decides when a leader hands over, and to which member (Ongaro's thesis, 3.10). */
+/** Decides when a leader transfers leadership, and to which member (Ongaro's thesis, 3.10). */
 import type { LogCore, NodeId } from '../../protocol/log-core.js';
 import type { MemberId } from './member-ids.js';
 import type { ReplicaHost } from './replica-host.js';
@@ -11,7 +11,7 @@ const LOOK_MS = 2000;
  */
 const MOST_UNCOMMITTED_BYTES = 4 * 1024 * 1024;
 
-/** A replica as its succession uses it. */
+/** The view of a replica that leadership transfer uses. */
 export interface LeadingReplica {
   readonly host: Pick<ReplicaHost, 'self' | 'env' | 'memberIds' | 'peers' | 'room'>;
   readonly core: Pick<LogCore, 'status' | 'transferLeadership' | 'primary' | 'uncommittedBytes'>;
@@ -44,7 +44,7 @@ export class Succession {
     return heir !== undefined && core.transferLeadership(heir, nowMs);
   }
 
-  /** Hands over to a member with room on its disk, because this node has none. */
+  /** Hands over to a member with free disk space, because this node has none. */
   toRoom(nowMs: number): void {
     if (nowMs < this.#nextLookMs) return;
     this.#nextLookMs = nowMs + LOOK_MS;

@@ -1,6 +1,6 @@
 /**
  * Repairs records of eventual buckets with wrong checksums on this node's disk. Every other replica is asked for the key, and the
- * newest answer is kept. Until then this node's record does not count as an answer for the key, so that r + w > n still finds
+ * newest record is kept. Until then this node's record does not count as a response for the key, so that r + w > n still finds
  * every acknowledged write.
  *
  * The rule is the same as for a node that has lost its disk (`protocol/anti-entropy/filling.ts`), applied to one key: a write that
@@ -38,14 +38,14 @@ interface Repair {
   readonly damaged: DamagedRecord;
   readonly foundAtMs: number;
   nextMs: number;
-  /** Answers by replica; `undefined`: the replica does not have the record. */
+  /** Responses by replica; `undefined` means that the replica does not have the record. */
   readonly answers: Map<NodeId, QuorumRecord | 'damaged' | undefined>;
 }
 
 export class DamageRepair implements DamageStatistics {
   readonly #options: DamageRepairOptions;
   readonly #repairs = new Map<DamagedRecord['part'], Repair>();
-  /** A set for each single replica, with which that replica alone can be asked. */
+  /** A one-member replica set for each node, used to read from that replica alone. */
   readonly #alone = new Map<NodeId, ReplicaSet>();
   repairedRecords = 0;
   damagedParts = 0;

@@ -1,6 +1,6 @@
 /**
  * Messages from peers with a newer map than this node's. They may concern a bucket that is not known here yet, and would be
- * refused. The first of them causes a request for the map (`onNewerEpoch`), which arrives within a round trip, so the messages
+ * rejected. The first of them causes a request for the map (`onNewerEpoch`), which arrives within a round trip, so the messages
  * wait for it.
  *
  * Invariants:

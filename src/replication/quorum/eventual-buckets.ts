@@ -5,8 +5,8 @@
  * Invariants:
  * - the open buckets are those of the newest map known here, with its policies;
  * - no request is served before the journal has been replayed;
- * - a node that the map marks as forgetful, or that has lost power and acknowledges writes before it syncs them, answers no reads
- *   from its own records until it has been filled (`filling.ts`).
+ * - a node that the map marks as having lost its disk (`forgot`), or that has lost power and acknowledges writes before it syncs
+ *   them, answers no reads from its own records until it has been filled (`filling.ts`).
  */
 
 import { invariant } from '../../base/errors.js';
@@ -59,10 +59,10 @@ import { Turnover } from './turnover.js';
 
 /** A comparison of replicas ends when the other side has been silent for this long. */
 const REPAIR_ANSWER_TIMEOUT_MS = 5000;
-/** Another replica is asked when an answer takes longer than this quantile of the recent ones, and longer than the minimum below. */
+/** Another replica is asked when a response takes longer than this quantile of the recent ones, and longer than the minimum below. */
 const SPECULATION_QUANTILE = 0.99;
 const MIN_SPECULATION_MS = 2;
-/** The difference between all stored versions and the first one after a start. */
+/** The margin added to the lower bound for cluster time at a start, so that new versions exceed all stored ones. */
 const START_MARGIN_MS = 50;
 /** The longest delay until a time-out is noticed. */
 const TIMEOUT_MARGIN_MS = 250;
@@ -97,7 +97,7 @@ export interface EventualBucketsOptions {
   /** The part of the topology (`src/topology/topology.ts`) that decides the cluster map. */
   readonly topology: {
     readonly nodes: {
-      /** Reports which of the records of eventual buckets that a node has to hold are on its disk. */
+      /** Reports which of the eventual bucket records that a node has to hold are on its disk. */
       reportFilled(id: NodeId, report: FilledReport): Promise<unknown>;
     };
   };
@@ -344,7 +344,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     return this.#opened?.filling?.isFilling() ?? false;
   }
 
-  /** Returns the obstacles to this node's readiness. */
+  /** Returns the reasons why this node is not ready. */
   obstacles(): Obstacle[] {
     const map = this.#map;
     const { self, membership } = this.#options;
@@ -463,7 +463,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     this.#opened?.replica.setReachable(peer, reachable);
   }
 
-  /** Called when the link to this peer is new or has ended, so that messages without an answer may be lost. */
+  /** Called when the link to this peer is new or has ended, so that unanswered messages may be lost. */
   peerReset(peer: NodeId): void {
     this.#queries.peerReset(peer);
     this.#opened?.replica.peerReset(peer);
@@ -479,7 +479,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   }
 
   receive(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
-    // A node with a newer map may name buckets that are not known here yet.
+    // A node with a newer map may name buckets that are not known here yet, so its message waits for that map.
     const epoch = WAIT_FOR_MAPS.has(kind) ? this.#newerEpochOf(from) : 0;
     if (epoch > 0 && this.#waitsForMap(epoch, body, () => this.receive(from, kind, group, body))) return;
     const replica = this.#opened?.replica;
@@ -577,7 +577,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     return opened?.core.fence(this.timeMs, opened.store.highestVersion) ?? 0;
   }
 
-  /** 99th percentile of the recent answer times of the slowest replica, for reads of this node. */
+  /** The 99th percentile of the recent response times of the slowest replica, for reads of this node. */
   readP99Ms(): number {
     const latencies = this.#opened?.core.statistics().latencies ?? {};
     return Math.max(0, ...Object.values(latencies).map(({ p99Ms }) => p99Ms));
@@ -614,7 +614,10 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     return this.#sets.at(slot, bucketId);
   }
 
-  /** Returns this node's records of some slots (`slot-reading.ts`) for a peer that makes a backup. Undefined: it cannot answer for them. */
+  /**
+   * Returns this node's records of some slots (`slot-reading.ts`) for a peer that makes a backup, or undefined if it cannot
+   * answer for them.
+   */
   readSlots(from: NodeId, bucketId: number, firstSlot: number, endSlot: number): Buffer | undefined {
     const store = this.#opened?.store;
     const isAnswered = store?.buckets.has(bucketId) === true && !this.isFilling;
@@ -645,7 +648,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     return this.#opened?.store.buckets.has(bucketId) ?? false;
   }
 
-  /** Sends a translated request again, after it has met nodes that are no longer replicas of the key. */
+  /** Resubmits a request whose times are already translated, after it reached nodes that are no longer replicas of the key. */
   resubmit(request: Request, key: Buffer): void {
     const route = this.routes.get(this.#map?.slotOwners[slotOf(key)] ?? 0);
     if (route === undefined) request.completion.complete(ELSEWHERE);

@@ -1,14 +1,15 @@
 /**
- * Enforces the limits of eventual buckets on a node. It calls the keepers of these limits (`src/store/quorum/bucket-bounds.ts`)
- * in each turn, and sends their news to the other replicas of each key.
+ * Enforces the limits of eventual buckets on a node. In each loop iteration it runs the `BucketBounds` of each such bucket
+ * (`src/store/quorum/bucket-bounds.ts`), and sends their notifications ("news") about removed and used keys to the other replicas
+ * of each key.
  *
  * None of this is in the journal. After a crash, keys that were evicted since the last checkpoint exist again, count as used at
  * the start, and are later removed again, or earlier when another replica reports their removal.
  *
  * Invariants:
- * - the work in each turn is limited. The news of a turn for one peer are sent in one message, or in several if they do not fit
- *   into a frame;
- * - news that cannot be sent are dropped.
+ * - the work in each iteration is limited. The notifications of an iteration for one peer are sent in one message, or in several
+ *   if they do not fit into a frame;
+ * - notifications that cannot be sent are dropped.
  */
 import { ByteWriter } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
@@ -24,23 +25,23 @@ import {
   type RetentionNewsHandler,
 } from './retention-codec.js';
 
-/** Above this size no further news are added to a message, so that it fits into a frame even with the largest key. */
+/** Above this size no further notifications are added to a message, so that it fits into a frame even with the largest key. */
 const MAX_MESSAGE_BYTES = LIMITS.maxFrameBytes / 2;
 
 const NOBODY: readonly NodeId[] = [];
 
 export interface EventualRetentionOptions {
-  /** The keepers of the buckets that have limits. The list changes with the cluster map. */
+  /** The limit enforcers of the buckets that have limits, by bucket id. The set changes with the cluster map. */
   readonly bounded: ReadonlyMap<number, BucketBounds>;
   readonly peers: Pick<PeerHub, 'sendMessage'>;
-  /** Returns the replicas of a bucket's slot; undefined: not known. */
+  /** Returns the replicas of a bucket's slot, or undefined if they are not known. */
   readonly replicasOf: (bucketId: number, slot: number) => ReplicaSet | undefined;
 }
 
 export class EventualRetention {
   readonly #options: EventualRetentionOptions;
   readonly #writers = new Map<NodeId, ByteWriter>();
-  /** The bucket whose news are being handled. */
+  /** The bucket whose notifications are being handled. */
   #bucketId = 0;
 
   constructor(options: EventualRetentionOptions) {
@@ -53,7 +54,7 @@ export class EventualRetention {
     for (const bounds of this.#options.bounded.values()) bounds.noteTime(nowMs, timeMs);
   }
 
-  /** Whether there are news to send. */
+  /** Whether there are notifications to send. */
   get hasNews(): boolean {
     if (this.#options.bounded.size === 0) return false;
     for (const bounds of this.#options.bounded.values()) if (bounds.hasNews) return true;
@@ -64,7 +65,7 @@ export class EventualRetention {
     for (const bounds of this.#options.bounded.values()) bounds.tick();
   }
 
-  /** Collects the news at the end of a turn, before frames are sent. Returns true when there is more to do. */
+  /** Collects the notifications at the end of a loop iteration, before frames are sent. Returns true when there is more to do. */
   collect(): boolean {
     const { bounded } = this.#options;
     if (bounded.size === 0) return false;
@@ -91,12 +92,12 @@ export class EventualRetention {
     return sum;
   }
 
-  /** Handles the news of a peer. */
+  /** Handles a peer's notifications. */
   receive(body: Buffer): void {
     decodeRetentionNews(body, this.#heard);
   }
 
-  /** Writes news to all other replicas of a key. */
+  /** Writes notifications for all other replicas of a key. */
   readonly #told: NewsVisitor = {
     removed: (reason, key, version) => {
       for (const peer of this.#othersOf(key)) {

@@ -23,7 +23,7 @@ const FIRST_ID = 2 ** 45;
 
 export interface HintedHandoffOptions {
   readonly engine: Engine;
-  /** Returns a node's position in the cluster map; -1: the map does not contain it. */
+  /** Returns a node's position in the cluster map, or -1 if the map does not contain it. */
   readonly ordinalOf: (node: NodeId) => number;
   readonly nodeOf: (ordinal: number) => NodeId | undefined;
   /** Returns false when the bucket was dropped. */
@@ -35,7 +35,7 @@ export interface HintedHandoffOptions {
   readonly answerTimeoutMs: number;
 }
 
-/** The results of one turn. */
+/** The effects of one loop iteration. */
 export interface HandoffTurn {
   /** Changes that were already made, as entries for the journal. */
   readonly changes: readonly Buffer[];
@@ -89,7 +89,7 @@ export class HintedHandoff {
     this.#core.tick(nowMs, timeMs);
   }
 
-  /** Returns true when the message is an answer to a batch of hints, and is therefore handled. */
+  /** Handles the message if it is the response to a batch of hints, and returns whether it was. */
   acknowledged(from: NodeId, message: QuorumMessage): boolean {
     if (message.kind !== 'mutated' || message.id < FIRST_ID) return false;
     const notTaken: number[] = [];

@@ -22,7 +22,7 @@ export const JOURNAL_LOG = 0xffff;
 /** Entries in the log need a term, but the journal has no leaders. */
 const TERM = 1;
 
-/** First byte of a change of the hints. A batch starts with the head of a mutation, which is below 3. */
+/** The first byte of a hint change. A batch starts with the header byte of a mutation, which is below 3. */
 const HINTS_MARK = Buffer.from([0xff]);
 const REMOVALS_MARK = Buffer.from([0xfe]);
 const RENEWAL_MARK = Buffer.from([0xfd]);
@@ -49,7 +49,7 @@ export class Journal implements Checkpointed {
   #recoveredIndex = 0;
   #lastIndex: number;
   #grownBytes = 0;
-  /** When records were last written back, or else the first time that this was checked after the start; undefined: not checked yet. */
+  /** When records were last written back, or else when `isDue` was first called after the start. Undefined before that call. */
   #writtenBackMs: number | undefined;
   #isWantedSoon = false;
   #askedMs = 0;
@@ -138,7 +138,7 @@ export class Journal implements Checkpointed {
     this.#log.append(JOURNAL_LOG, [{ index: this.#lastIndex, term: TERM, payload }]);
   }
 
-  /** Makes the next checkpoint write the records and the head back, without waiting for more changes. */
+  /** Makes the next checkpoint write back the records and the metadata, without waiting for more changes. */
   writeBackSoon(): void {
     this.#isWantedSoon = true;
   }

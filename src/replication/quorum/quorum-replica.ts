@@ -1,17 +1,17 @@
 /**
- * A node's part in all eventual buckets. Turn by turn under the node's pump, it runs the quorum core, anti-entropy, hinted
+ * A node's part in all eventual buckets. In each loop iteration of the node's `Pump`, it runs the quorum core, anti-entropy, hinted
  * handoff and the buckets' limits with the journal, the store and the peers.
  *
- * Requests that are submitted in the same turn start together, so that the store reads the records of all of them at once.
+ * Requests that are submitted in the same iteration start together, so that the store reads the records of all of them at once.
  *
- * The mutations that were merged in a turn are written to the journal in the form in which they were sent. Batches for which a
- * client or peer waits are synced in the same turn. All others (w = 1, repairs without a promise) are synced with the next sync,
- * at the latest after `LAZY_SYNC_MS` or `LAZY_SYNC_BYTES`. Turns without a waiting client or peer are at least `LAZY_TURN_MS`
- * apart, so that under load one frame contains many writes.
+ * The mutations that were merged in an iteration are written to the journal in the form in which they were sent. Batches for
+ * which a client or peer waits are synced in the same iteration. All others (w = 1, repairs that need no durable acknowledgement)
+ * are synced with the next sync, at the latest after `LAZY_SYNC_MS` or `LAZY_SYNC_BYTES`. Iterations without a waiting client or
+ * peer are at least `LAZY_TURN_MS` apart, so that under load one frame contains many writes.
  *
  * Invariants:
  * - messages that promise durability (`messagesAfterPersist`, `persisted`) are sent only after the journal is synced;
- * - a mutation is sent before any read of the same turn, so a replica has it before it answers that read;
+ * - a mutation is sent before any read of the same iteration, so a replica has it before it answers that read;
  * - the amount of data in memory that waits for the disk is limited. A node at the limit accepts no mutations, neither from its
  *   own clients, which get an error, nor from peers, which treat it as an absent replica.
  */
@@ -45,7 +45,7 @@ import type { Journal } from './journal.js';
 /** Journal entries for which no caller waits are synced after at most this time and size. */
 const LAZY_SYNC_MS = 100;
 const LAZY_SYNC_BYTES = 1024 * 1024;
-/** The shortest time between two turns for which no caller waits. */
+/** The shortest time between two iterations for which no caller waits. */
 const LAZY_TURN_MS = 5;
 /** How often `tick` is called. */
 const NODE_TICK_MS = 20;
@@ -60,14 +60,14 @@ export interface QuorumReplicaOptions {
   readonly antiEntropy: AntiEntropy;
   readonly handoff: HintedHandoff;
   readonly retention: EventualRetention;
-  /** Returns the journal entry about records that were removed without a tombstone; undefined: there is none. */
+  /** Returns the journal entry about records that were removed without a tombstone, or undefined if there is none. */
   readonly takeRemovals: () => Buffer | undefined;
   readonly checkpointer: Pick<Checkpointer, 'mayApply'>;
   /** Returns whether this node's disk is full. It then accepts only deletions, and takes no part in comparisons of replicas. */
   readonly isFull: () => boolean;
 }
 
-/** A message that answers no question, because ids start at 1. */
+/** An empty response that matches no request, because ids start at 1. It is sent only so that its frame carries the map epoch. */
 const NEWS: QuorumMessage = { kind: 'records', id: 0, answers: [] };
 
 /** Data that waits for one sync of the journal. */
@@ -101,13 +101,13 @@ export class QuorumReplica implements Pumped {
   /** Number of batches from peers that were not accepted, because too much data waited for the disk. */
   batchesShed = 0;
   #deadlineTimer: Timer | undefined;
-  /** Whether the timer has fired, so that the next turn must check which requests are due. */
+  /** Whether the timer has fired, so that the next iteration must check which requests are due. */
   #isDeadlineDue = false;
   /** Reads and writes that have not started. */
   #submitted: QuorumRequest[] = [];
-  /** Whether a client or peer waits for the next turn. */
+  /** Whether a client or peer waits for the next iteration. */
   #isAwaited = false;
-  /** When the last turn was, and the timer of the next one for which no caller waits. */
+  /** When the last iteration ran, and the timer for the next one for which no caller waits. */
   #collectedAtMs = Number.NEGATIVE_INFINITY;
   #lazyTimer: Timer | undefined;
   #stopped = false;
@@ -137,10 +137,13 @@ export class QuorumReplica implements Pumped {
     return this.#unsyncedBytes < LIMITS.maxUnsyncedJournalBytes && this.#checkpointer.mayApply();
   }
 
-  /** Accepts a read or write. It starts together with the others of the turn, in their order, or with the next call of `beginSubmitted`. */
+  /**
+   * Accepts a read or write. It starts together with the others of the iteration, in their order, or with the next call of
+   * `beginSubmitted`.
+   */
   submit(request: QuorumRequest): void {
     const isFirst = this.#submitted.push(request) === 1;
-    // There will be no further turn.
+    // After a stop there is no further iteration, so the request starts at once.
     if (this.#stopped) this.beginSubmitted();
     else if (isFirst) this.#pump.markDirty(this);
   }
@@ -157,20 +160,20 @@ export class QuorumReplica implements Pumped {
     if (this.#retention.hasNews || !requests.every(needsMemoryAlone)) this.#isAwaited = true;
   }
 
-  /** Requests a turn for which a client or peer waits. */
+  /** Requests an iteration without delay, because a client or peer waits for it. */
   #demandTurn(): void {
     this.#isAwaited = true;
     this.#pump.markDirty(this);
   }
 
-  /** `isBehind`: the peer does not know the latest change of replicas. */
+  /** Handles a quorum message. `isBehind` means that the peer does not know the latest change of replicas. */
   receive(from: NodeId, body: Buffer, isBehind = false): void {
     if (this.#stopped) return;
     const reader = new ByteReader(body);
     const message = decodeQuorumMessage(reader);
     if (reader.remainingBytes > 0) throw new DecodeError('bytes behind a quorum message');
     if (isBehind && this.refuses(message)) {
-      // From any frame the peer learns that there is a newer map, with which it then asks again.
+      // Any frame tells the peer that there is a newer map, with which it then retries.
       this.#send(from, NEWS);
       this.#pump.schedule();
       return;
@@ -193,12 +196,15 @@ export class QuorumReplica implements Pumped {
     return !this.#isFull() || decodeMutations(batch).every(({ value }) => value.length === 0);
   }
 
-  /** Returns whether a message is refused if its sender may use the wrong replicas. Hints are older writes, which any replica accepts. */
+  /**
+   * Returns whether this message must be rejected if its sender may be using the wrong replicas. Hints are older writes, which
+   * any replica accepts.
+   */
   refuses(message: QuorumMessage): boolean {
     return message.kind === 'read' || (message.kind === 'mutate' && message.purpose !== 'hint');
   }
 
-  /** Called when some keys have other replicas. */
+  /** Called when the replicas of some keys have changed. */
   replicasChanged(): void {
     this.#core.replicasChanged();
     this.#demandTurn();
@@ -230,7 +236,7 @@ export class QuorumReplica implements Pumped {
     this.#demandTurn();
   }
 
-  /** Called when messages to this peer without an answer may be lost. */
+  /** Called when unanswered messages to this peer may be lost. */
   peerReset(peer: NodeId): void {
     this.#core.peerReset(peer);
     this.#handoff.peerReset(peer);
@@ -258,7 +264,7 @@ export class QuorumReplica implements Pumped {
     this.#lazyTimer?.cancel();
     this.#lazyTimer = undefined;
     this.#core.stop();
-    // The core answers these requests with an error that nothing was done.
+    // The stopped core fails these requests with an error that says that nothing was done.
     this.beginSubmitted();
   }
 
@@ -285,7 +291,7 @@ export class QuorumReplica implements Pumped {
     else this.#wakeInTime(nowMs);
   }
 
-  /** A turn has the same cost for one write as for fifty, so writes for which no caller waits are collected. */
+  /** An iteration costs the same for one write as for fifty, so writes for which no caller waits are batched. */
   #isDue(nowMs: number): boolean {
     if (this.#isAwaited) return true;
     const hasWork = this.#core.hasEffects() || this.#handoff.hasEffects() || this.#antiEntropy.hasEffects();
@@ -345,7 +351,7 @@ export class QuorumReplica implements Pumped {
   }
 
   applyCommitted(): void {
-    // Mutations are merged before they are written to the journal.
+    // There is nothing to apply, because mutations are merged before they are written to the journal.
   }
 
   synced(): void {
@@ -372,7 +378,7 @@ export class QuorumReplica implements Pumped {
     const writer = this.#peers.beginMessage(to, MESSAGE.quorum, 0);
     if (writer !== undefined) {
       encodeQuorumMessage(writer, message);
-      // An answer names its question, so it need not wait for large values before it.
+      // A response identifies its request, so it need not wait for large values before it.
       const isAnswer = message.kind === 'mutated' || message.kind === 'records';
       if (this.#peers.endMessage(to, !isAnswer)) return;
     }
@@ -385,7 +391,7 @@ export class QuorumReplica implements Pumped {
     this.#peers.sendMessage(to, MESSAGE.antiEntropy, 0, body);
   }
 
-  /** The node's tick is too infrequent for speculative reads. */
+  /** Sets a timer for the core's next deadline, because the node's tick is too infrequent for speculative reads. */
   #wakeInTime(nowMs: number): void {
     if (this.#deadlineTimer !== undefined || this.#stopped) return;
     const deadlineMs = this.#core.nextDeadlineMs();

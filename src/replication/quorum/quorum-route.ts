@@ -6,7 +6,7 @@
  * - a request is completed exactly once, and always before the deadline of the core or of the queries;
  * - a replica that is being filled after the loss of its disk answers no reads over many keys, neither its own nor those of other
  *   nodes;
- * - commands that read before they write are refused, because concurrent writers would silently lose each other's changes.
+ * - commands that read before they write are rejected, because concurrent writers would silently lose each other's changes.
  */
 
 import { ERRORS } from '../../base/errors.js';
@@ -90,7 +90,7 @@ class RoutedRead implements QuorumRead {
     this.key = key;
     this.replicas = replicas;
     this.r = r;
-    // A client that specifies r expects this number of answers to be compared.
+    // A client that specifies r expects this number of responses to be compared.
     this.firstFound = policy.firstFound === true && request.quorum?.r === undefined;
     this.repair = policy.readRepair;
     this.#request = request;
@@ -110,7 +110,10 @@ class RoutedRead implements QuorumRead {
   }
 }
 
-/** A write that is sent again. Some of the former replicas may have accepted it, so it never counts as not done. */
+/**
+ * The completion of a write that is retried after its replicas changed. Some former replicas may have accepted it, so it is never
+ * reported as definitely failed.
+ */
 class AfterMove implements Completion {
   readonly #completion: Completion;
 
@@ -171,7 +174,7 @@ class RoutedWrite implements QuorumWrite {
       this.#parts.buckets.resubmit({ ...this.#request, completion: AfterMove.of(completion) }, this.key);
     else if (outcome.ok || outcome.reason !== 'refused')
       completion.complete(replyToWrite(definition, outcome));
-    // No replica has accepted the write. Replicas refuse writes for which they lack memory, and writes to unknown buckets.
+    // No replica has accepted the write. Replicas reject writes for which they lack memory, and writes to unknown buckets.
     else if (!this.#parts.buckets.knows(bucket.id)) completion.complete(dropped(this.#request));
     else if (bucket.retention === undefined) completion.complete(failedWrite('unreachable'));
     else completion.complete(replyToWrite(definition, outcome));
@@ -213,7 +216,7 @@ class RoutedQuestion implements Question {
   ask(): void {
     const next = this.#candidates.shift();
     if (next !== undefined) this.#parts.queries.ask(next, this.#region, this);
-    // Replicas with a newer map refuse nodes that do not know it.
+    // Replicas with a newer map reject nodes that do not know it, so the read waits for that map.
     else if (!this.#parts.buckets.postpone(this.#again, this.#giveUp)) this.#giveUp();
   }
 
@@ -238,7 +241,7 @@ export class QuorumRoute implements Route {
     this.submitTranslated(behindMs === 0 ? request : onClusterTime(request, behindMs));
   }
 
-  /** The times of day in `request` are in cluster time. */
+  /** Like `submit`, for a request whose absolute times are already in cluster time. */
   submitTranslated(request: Request): void {
     const { bucket, definition } = request;
     const policy = bucket.quorum;
@@ -310,7 +313,10 @@ export class QuorumRoute implements Route {
     else this.#parts.replica.submit(new RoutedWrite(request, write, this.#parts, replicas, w, policy));
   }
 
-  /** If this node is a replica, it writes to its own disk first. */
+  /**
+   * Returns whether enough replicas have disk space. If this node is a replica it must have space itself, because it writes to
+   * its own disk first.
+   */
   #hasRoom(definition: CommandDefinition, { members, includesSelf }: ReplicaSet, w: number): boolean {
     const { room, self } = this.#parts;
     if (!room.isScarceAnywhere || !needsRoom(definition)) return true;
@@ -378,12 +384,12 @@ function dropped({ bucket }: Request): ErrorReply {
   return ErrorReply.of('UNKNOWN_BUCKET', `bucket '${bucket.name}' was dropped`);
 }
 
-/** Returns the number of a key's replicas after a change of them has ended. */
+/** Returns the number of replicas that a key has once any change in progress has ended. */
 function sizeOf({ parts, members }: ReplicaSet): number {
   return parts?.[0]?.size ?? members.length;
 }
 
-/** The bucket's value is reduced if its groups now have fewer than n members. */
+/** Returns the quorum that the request chose, or else the bucket's, capped at the number of replicas. */
 function chosen(
   choice: QuorumChoice | undefined,
   name: 'r' | 'w',

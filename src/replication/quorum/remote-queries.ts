@@ -3,9 +3,9 @@
  * a replica, which answers from its own records.
  *
  * Invariants:
- * - every question ends, with an answer or after its deadline;
- * - the questions of a peer are forgotten when it restarts;
- * - the number of questions in flight is limited.
+ * - every query ends, with a reply or after its deadline;
+ * - the queries sent to a peer are abandoned when it restarts;
+ * - the number of queries in flight is limited.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { buffer, type Codec, decode, listOf, record, varint } from '../../base/codec.js';
@@ -24,7 +24,7 @@ export interface Question {
   readonly bucketId: number;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
-  /** Called once. Undefined: this peer did not answer, but another one may. */
+  /** Called once. An undefined reply means that this peer did not answer, but another one may. */
   answered(reply: Reply | undefined): void;
 }
 
@@ -34,7 +34,7 @@ interface Asked {
   readonly deadlineMs: number;
 }
 
-/** A question in a message. The answer consists of its id and a reply (`reply-codec.ts`). */
+/** The wire format of a query. The response consists of its id and a reply (`reply-codec.ts`). */
 interface Query {
   readonly id: number;
   readonly bucketId: number;
@@ -52,11 +52,11 @@ const query: Codec<Query> = record({
 export interface RemoteQueriesHost {
   readonly env: Env;
   readonly peers: Pick<PeerHub, 'beginMessage' | 'endMessage' | 'queuedBytes' | 'sendLarge'>;
-  /** How long a question waits for its answer. */
+  /** How long a query waits for its reply. */
   readonly timeoutMs: number;
   /** Called when a message was written to an outbox. */
   scheduleFlush(): void;
-  /** Executes a peer's question on the records of this node. */
+  /** Executes a peer's query on the records of this node. */
   serve(
     group: number,
     bucketId: number,
@@ -69,7 +69,7 @@ export interface RemoteQueriesHost {
 export class RemoteQueries {
   readonly #host: RemoteQueriesHost;
   readonly #asked = new Map<number, Asked>();
-  /** Starts at a random number, so that an answer to an earlier process of this node cannot be mistaken for one to this process. */
+  /** Starts at a random number, so that a reply to an earlier process of this node cannot be mistaken for one to this process. */
   #nextId: number;
 
   constructor(host: RemoteQueriesHost) {
@@ -99,7 +99,7 @@ export class RemoteQueries {
     this.#host.scheduleFlush();
   }
 
-  /** Handles a peer's question. */
+  /** Handles a peer's query. */
   receive(from: NodeId, group: number, body: Buffer): void {
     const { id, bucketId, commandId, args } = decode(query, body);
     this.#answer(from, group, id, this.#replyTo(from, group, bucketId, commandById(commandId), args));
@@ -130,7 +130,7 @@ export class RemoteQueries {
     definition: CommandDefinition | undefined,
     args: readonly Buffer[],
   ): Reply {
-    // A node of a newer version may know more commands. Writes are never sent as questions.
+    // A node of a newer version may know more commands. Writes are never sent as queries.
     if (definition === undefined || definition.isWrite)
       return ErrorReply.of('NOT_SUPPORTED', 'the node asked does not know the command');
     if (this.#host.peers.queuedBytes(from) > LIMITS.maxPeerAnswerBytes)
@@ -138,7 +138,7 @@ export class RemoteQueries {
     return this.#host.serve(group, bucketId, definition, args, from);
   }
 
-  /** Handles a peer's answer. */
+  /** Handles a peer's reply. */
   receiveReply(from: NodeId, body: Buffer): void {
     const reader = new ByteReader(body);
     const id = reader.varint();
@@ -150,7 +150,7 @@ export class RemoteQueries {
     asked.question.answered(reply);
   }
 
-  /** Called when questions to this peer may be lost. */
+  /** Called when queries to this peer may be lost. */
   peerReset(peer: NodeId): void {
     for (const [id, { to, question }] of this.#asked) {
       if (to !== peer) continue;
@@ -161,14 +161,14 @@ export class RemoteQueries {
 
   tick(nowMs: number): void {
     for (const [id, { question, deadlineMs }] of this.#asked) {
-      // Questions are in the order in which they were asked, and all have the same time limit.
+      // Queries are in the order in which they were sent, and all have the same timeout.
       if (deadlineMs > nowMs) break;
       this.#asked.delete(id);
       question.answered(undefined);
     }
   }
 
-  /** Fails all questions in flight. No new ones may follow. */
+  /** Fails all queries in flight. No new ones may follow. */
   stop(): void {
     const asked = [...this.#asked.values()];
     this.#asked.clear();

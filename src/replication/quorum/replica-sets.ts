@@ -47,14 +47,14 @@ interface Region {
 export class ReplicaSets {
   readonly #self: NodeId;
   #regions = new ReplicaRegions([]);
-  /** Replica sets that were already used. */
+  /** The regions that were already looked up, with their derived sets. */
   #used = new Map<ReplicaRegion, Region>();
   #byGroup = new Map<number, readonly Region[]>();
   #buckets = new Map<number, BucketDescription>();
   #counts: readonly FormerCounts[] = [];
   #leaving: readonly NodeId[] = [];
   #givenUp: readonly NodeId[] = [];
-  /** The groups that comparisons of replicas received last, by region. */
+  /** The repair groups that were last given to anti-entropy, by region. */
   #compared = new Map<number, { readonly region: ReplicaRegion; readonly group: RepairGroup }>();
   /** One object for each distinct set, by the ids of its members. */
   readonly #known = new Map<string, ReplicaSet>();
@@ -139,8 +139,8 @@ export class ReplicaSets {
   }
 
   /**
-   * Returns the replicas that can answer for all keys of a group, or of its part with this token. New replicas can do so once
-   * they have everything.
+   * Returns the replicas that can answer for all keys of a group, or for the part that contains this key hash (`token`). New
+   * replicas can do so once they have everything.
    */
   answering(group: number, bucketId: number, token: number | undefined): AnsweringReplicas[] {
     const regions = this.#regionsIn(group);
@@ -154,7 +154,7 @@ export class ReplicaSets {
     return bucket === undefined ? [] : replicasIn(region, bucket, this.#counts).before;
   }
 
-  /** Returns the slots for which this node can answer alone; undefined: there are none. */
+  /** Returns the slots for which this node can answer alone, or undefined if there are none. */
   slotsAnswered(region: number, bucketId: number): SlotSet | undefined {
     const found = this.#regions.all.find(({ id }) => id === region);
     if (found === undefined) return undefined;
@@ -176,8 +176,8 @@ export class ReplicaSets {
   }
 
   /**
-   * Returns a function for the present map. It returns the epoch since which this node has been becoming a replica of a slot, or
-   * 0 when it is one, or undefined when it is not.
+   * Returns a function that gives this node's role for a slot in the current map: 0 if it is a replica, the epoch at which the
+   * change began if it is becoming one, and undefined otherwise.
    */
   roleTest(): RoleTest {
     const [regions, buckets, counts] = [this.#regions, this.#buckets, this.#counts];

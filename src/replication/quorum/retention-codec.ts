@@ -1,12 +1,12 @@
 /**
- * Encodes news between replicas of buckets with limits (`src/store/quorum/bucket-bounds.ts`). The code is written by hand for
- * speed, because there can be news for each write.
+ * Encodes notifications ("news") between replicas of buckets with limits (`src/store/quorum/bucket-bounds.ts`). The code is
+ * written by hand for speed, because there can be one for each write.
  *
  *   message: news*
  *   news:    what u8 | bucketId varint | key bytes | version varint      1 idle, 2 evicted, 3 no room
  *                                                  | frequency u8         4 used
  *
- * News have no answer, and lost ones are not repeated.
+ * Notifications have no response, and lost ones are not resent.
  */
 import { ByteReader, type ByteWriter, DecodeError } from '../../base/bytes.js';
 import type { RemovalReason } from '../../store/quorum/bucket-bounds.js';
@@ -47,7 +47,7 @@ export interface RetentionNewsHandler {
   used(bucketId: number, key: Buffer, frequency: number): void;
 }
 
-/** Throws `DecodeError` for malformed bytes, after the news before them were handled. Keys are views of the body. */
+/** Throws `DecodeError` for malformed bytes, after the notifications before them were handled. Keys are views of the body. */
 export function decodeRetentionNews(body: Buffer, handler: RetentionNewsHandler): void {
   const reader = new ByteReader(body);
   while (reader.remainingBytes > 0) {

@@ -2,7 +2,7 @@
 export interface QuorumConfiguration {
   /** A read or write without its quorum fails after this time. */
   readonly timeoutMs: number;
-  /** Versions that are further ahead of cluster time are refused. */
+  /** Versions that are further ahead of cluster time than this are rejected. */
   readonly maxClockDriftMs: number;
   /** Fraction of reads, 0 to 1, that also check the replicas beyond r. */
   readonly readRepairChance: number;

@@ -1,10 +1,11 @@
 /**
- * Records of eventual buckets for a backup: what one replica holds of some slots, and what all that were asked hold together.
+ * Reads the records of eventual buckets for a backup: encodes what one replica holds of some slots, and merges the responses of
+ * several replicas.
  *
- *   answer = nextSlot varint | record*
+ *   response = nextSlot varint | record*
  *   record = slot varint | key bytes | value bytes | version varint | expiresAtMs varint
  *
- * Deletions are among them, since another replica may still have what was deleted.
+ * Tombstones are included, since another replica may still have what was deleted.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { firstTokenOfSlot } from '../../base/slots.js';
@@ -13,7 +14,7 @@ import { bitOf, SELF } from '../../protocol/quorum/replica-parts.js';
 import { isDead, type ReplicaSet } from '../../protocol/quorum/types.js';
 import type { RepairContents } from '../../store/quorum/repair-contents.js';
 
-/** No further slot is read once an answer has grown past this. */
+/** No further slot is read once a response has grown past this size. */
 const ANSWER_BYTES = 256 * 1024;
 
 export function readHeldSlots(
@@ -46,7 +47,7 @@ export function readHeldSlots(
   return answer.take();
 }
 
-/** Is one of those that `w` replicas have acknowledged a write to certainly among these? */
+/** Returns whether the replicas that have `answered` are certain to include one of the `w` that acknowledged any write. */
 export function haveEveryWrite(
   { members, others, includesSelf, parts }: ReplicaSet,
   answered: ReadonlySet<string>,
@@ -66,12 +67,12 @@ export function haveEveryWrite(
 }
 
 export interface MergedSlots {
-  /** The first slot that is not among them. */
+  /** The first slot that the result does not cover. */
   readonly nextSlot: number;
   readonly records: readonly (EngineRecord & { readonly key: Buffer })[];
 }
 
-/** The newest record of each key that lives, in the slots that all answers are about. */
+/** Returns the newest record of each live key, in the slots that all responses cover. */
 export function mergeAnswers(answers: readonly Buffer[], flushedThrough: number, nowMs: number): MergedSlots {
   const readers = answers.map((answer) => new ByteReader(answer));
   const nextSlot = Math.min(...readers.map((reader) => reader.varint()));

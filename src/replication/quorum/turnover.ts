@@ -78,7 +78,7 @@ export class Turnover {
   readonly refill: Refill;
   readonly #options: TurnoverOptions;
   #map: ClusterMap | undefined;
-  /** The report about the records that are in a checkpoint; undefined: the latest report waits for a checkpoint. */
+  /** The latest report, once its records are in a checkpoint; undefined while it waits for one. */
   #stored: FilledReport | undefined;
   #latest: FilledReport | undefined;
   #reportAtMs = 0;
@@ -92,7 +92,8 @@ export class Turnover {
       self: options.self,
       filled: (lacking) => {
         const report = { since: this.#map?.replicas?.since ?? 0, ...(lacking.length > 0 ? { lacking } : {}) };
-        // The journal alone is not enough, because its replay refuses old records in purged slots, while comparisons supply such records.
+        // The journal alone is not enough, because its replay rejects old records in purged slots, while comparisons supply such
+        // records.
         options.journal.writeBackSoon();
         this.#latest = report;
         this.#stored = undefined;

@@ -1,14 +1,13 @@
 /**
- * Protects slots that were given to another group, in stores where operators name the primaries. There a primary continues alone
- * while its replicas are away. If it is then lost, the next primary may not know which slots have arrived or left since.
+ * Protects slots that have migrated to another group, in stores where operators appoint the primaries. There a primary continues
+ * alone while its replicas are away. If it is then lost, the next primary may not know which slots have arrived or left since.
  *
- *   giving group                         receiving group
- *   which slots can I forget?  ──►    the slots that all members have on disk
- *                              ◄──    or: these slots were lost, send them again
+ * The source group asks the target group which slots it can forget. The target responds with the slots that all its members have
+ * on disk, and requests again the slots that it has lost.
  *
  * Invariants:
- * - the giving group keeps a frozen slot until all members of the receiving group have it;
- * - a lost slot comes again from the group that had it last, and from no earlier one.
+ * - the source group keeps a frozen slot until all members of the target group have it;
+ * - a lost slot is sent again by the group that had it last, and by no earlier one.
  */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { type ClusterMap, isDecidedByHand, shardCountsOf } from '../../../cluster/map.js';
@@ -23,7 +22,7 @@ export interface GivenSlotsOptions {
   readonly group: number;
   readonly table: SlotTable;
   readonly host: Pick<SlotMoverHost, 'toLeader' | 'toNode'>;
-  /** Do all members of this group have the slot, which the log here has adopted, on disk? */
+  /** Returns whether all members of this group have on disk a slot that the log here has imported. */
   readonly isHeldByAll: (moved: SlotMove) => boolean;
 }
 
@@ -32,7 +31,7 @@ export interface ComingSlot extends SlotMove {
   readonly from: number;
 }
 
-/** The number of the latest completed movement of a slot that began or ended at this group. */
+/** Returns the number of the latest completed migration of a slot from or to this group. */
 function movementOf(
   map: ClusterMap,
   slot: number,
@@ -43,7 +42,7 @@ function movementOf(
   return moves.find((move) => map.groups[move[end]]?.id === group)?.movement;
 }
 
-/** Returns whether the group's next primary may lack a freeze that the present one has announced, and serve the slots again. */
+/** Returns whether the group's next primary may lack a freeze that the current one has announced, and serve the slots again. */
 export function mayLoseFreeze(map: ClusterMap | undefined, group: number): boolean {
   const source = map?.groups.find(({ id }) => id === group);
   return source !== undefined && isDecidedByHand(source);
@@ -57,8 +56,8 @@ export class GivenSlots {
   }
 
   /**
-   * Slots that belong to this group according to its log, and to another group according to the map. An earlier primary, which
-   * was lost, has given them away.
+   * Returns the slots that belong to this group according to its log, but to another group according to the map. An earlier
+   * primary, which was lost, has migrated them away.
    */
   overlooked(map: ClusterMap): SlotMove[] {
     const { group, table } = this.#options;
@@ -93,9 +92,7 @@ export class GivenSlots {
     return movedOn;
   }
 
-  /**
-   * Answers the leader of the giving group. Returns the slots that are lost here, and those that some members may not have yet.
-   */
+  /** Answers the leader of the source group. Returns the slots that are lost here, and those that some members may not have yet. */
   answer(map: ClusterMap, from: NodeId, body: Buffer): { lost: ComingSlot[]; unconfirmed: SlotMove[] } {
     const { group, table, host, isHeldByAll } = this.#options;
     const reader = new ByteReader(body);

@@ -1,12 +1,12 @@
 /**
- * Determines the order in which the logs of a group give and receive slots. A slot moves in one log after the other: first in the
- * Raft log, then in the logs of the other replications, in the order of the map. So the same few slots are moving in all logs, and
- * when the last log has adopted a slot, the slot has arrived.
+ * Determines the order in which the logs of a group migrate slots. A slot moves in one log after the other: first in the Raft
+ * log, then in the logs of the other replication kinds, in the order of the map. So the same few slots are moving in all logs,
+ * and when the last log has imported a slot, the slot has arrived.
  *
  * Invariants:
- * - when one log has given a slot, all later logs give it without any further condition, because requests for the slot wait until
- *   the last log has it;
- * - a slot has arrived only when no log can lose its adoption, because the source deletes its copy then.
+ * - once one log has handed a slot over, all later logs do so unconditionally, because requests for the slot wait until the last
+ *   log has it;
+ * - a slot has arrived only when no log can lose its import, because the source deletes its copy then.
  */
 import { loggedReplications } from '../../../cluster/logs.js';
 import type { ClusterMap } from '../../../cluster/map.js';
@@ -15,7 +15,7 @@ import { primary } from '../../../store/replication/primary.js';
 import type { SlotMove } from '../../../store/slots/slot-table.js';
 import type { SlotReplica } from '../slot-replica.js';
 
-/** Returns this node's replica of a group in the log of a replication, if that replica has a state. */
+/** Returns this node's replica of a group for a replication kind, if that replica has a state. */
 type FindReplica = (
   replication: string,
   group: number,
@@ -38,7 +38,7 @@ export class MoveOrder {
     return loggedReplications(map).at(-1) === this.#replication;
   }
 
-  /** Selects the moving slots that the previous log has already adopted, as far as this node knows. */
+  /** Selects the migrating slots that the previous log has already imported, as far as this node knows. */
   inTurn<Slot extends SlotMove>(map: ClusterMap, group: number, coming: readonly Slot[]): readonly Slot[] {
     const replications = loggedReplications(map);
     const before = replications[replications.indexOf(this.#replication) - 1];
@@ -47,7 +47,7 @@ export class MoveOrder {
     return table === undefined ? [] : coming.filter(({ slot, move }) => table.moveOf(slot) >= move);
   }
 
-  /** Selects the slots whose adoption all earlier logs are certain to keep. A primary applies entries that its group can still lose. */
+  /** Selects the slots whose import all earlier logs are certain to keep. A primary applies entries that its group can still lose. */
   committedEarlier(map: ClusterMap, group: number, slots: readonly SlotMove[]): readonly SlotMove[] {
     const replications = loggedReplications(map);
     if (!replications.slice(0, replications.indexOf(this.#replication)).includes(primary.name)) return slots;

@@ -1,9 +1,9 @@
 /**
- * Limits the average rate in bytes a second at which a node gives slots to other groups, so that disks and links stay available
- * for clients.
+ * Limits the average rate, in bytes per second, at which a node migrates slots to other groups, so that disks and links stay
+ * available for clients.
  */
 
-/** Unused rate is saved up for this time at most. */
+/** Unused credit accumulates for at most this long. */
 const CREDIT_SECONDS = 0.5;
 
 export class MovePace {

@@ -3,7 +3,7 @@
  * other replicas (`cluster/replica-changes.ts`). Until the new replicas have all the data, the old ones keep theirs, and each
  * write needs both quorums. So while many slots change their replicas, no further slots start to move.
  *
- * Only the start of movements waits. A change that cannot complete, because a node is away, does not delay the others.
+ * Only the start of a migration is delayed. A change that cannot complete, because a node is away, does not delay the others.
  */
 import { LIMITS } from '../../../base/limits.js';
 import type { ClusterMap, ReplicaChanges } from '../../../cluster/map.js';
@@ -18,12 +18,12 @@ export class MoveRounds {
   #begun = 0;
   #begunAtMs = 0;
 
-  /** `areAllReachable`: does this node reach all other nodes of the map? */
+  /** `areAllReachable` returns whether this node can reach all other nodes of the map. */
   constructor(areAllReachable: () => boolean) {
     this.#areAllReachable = areAllReachable;
   }
 
-  /** Can further slots start to move? */
+  /** Returns whether further slots may start to migrate. */
   mayBegin({ replicas }: Pick<ClusterMap, 'replicas'>, nowMs: number): boolean {
     if (replicas !== this.#replicas) this.#follow(replicas, nowMs);
     return !this.#isFull || nowMs - this.#begunAtMs > PATIENCE_MS || !this.#areAllReachable();

@@ -3,7 +3,7 @@ import { type Codec, flag, listOf, record, u8, u16, varint } from '../../../base
 import { FREEZE, type Freeze } from '../../../store/slots/slot-entries.js';
 import type { SlotMove } from '../../../store/slots/slot-table.js';
 
-/** How much a member has of a slot that its group does not own yet. A checkpoint has made it durable. */
+/** How much a member has durably checkpointed of a slot that its group does not own yet. */
 export const PROGRESS = {
   little: 0,
   /** All but recent changes. */
@@ -15,9 +15,9 @@ export interface OrderedSlot extends SlotMove {
   readonly isFrozen: boolean;
 }
 
-/** The leader names the slots that come next. */
+/** The leader's message that names the slots to fetch next. */
 export interface SlotOrder {
-  /** The group that gives the slots, and since when those are frozen for which the order says so. */
+  /** The source group, and the index and term at which it froze the slots that are marked `isFrozen`. */
   readonly freeze: Freeze;
   readonly slots: readonly OrderedSlot[];
 }

@@ -1,19 +1,21 @@
 /**
- * Gets slots that move to this replica's group, before the group owns them. Every member with data does so, as its leader orders
- * (`slot-mover.ts`), and reports how much it has on disk.
+ * Fetches slots that migrate to this replica's group, before the group owns them. Every member with data does so when its leader
+ * tells it to (`slot-mover.ts`), and reports how much it has on disk.
  *
- * There are two ways. If this node also has a replica of the giving group, the records are here already: when that replica has
- * frozen the slot, it leaves them to this one. Otherwise this replica fetches them from any member of the giving group, one
- * transfer for each slot. The transfer goes on while the slot is served, and ends when it is frozen.
+ * If this node also has a replica of the source group, the records are here already: when that replica has frozen the slot, it
+ * leaves them to this one. Otherwise this replica fetches them from any member of the source group, one transfer for each slot.
+ * The transfer continues while the slot is served, and ends when it is frozen.
  *
- * Members adopt slots that they have not got yet, and fetch them from their own group then. Where operators name the leader, the only
- * member that has them may be lost before that. So there a member gets the slots first, and its log waits (`mustWaitFor`).
+ * A member applies the import of a slot even if it has not received the slot yet, and then fetches it from its own group. Where
+ * operators appoint the leader, the only member that has the slot may be lost before that. So there a member fetches the slots
+ * first, and its log waits (`mustWaitFor`).
  *
  * Invariants:
- * - a freeze counts only if the leader of the giving group has confirmed its index and term: in some protocols an applied entry can
- *   be lost. Where operators name the leader a confirmed one can be lost too, so a freeze of another term restarts the transfer;
+ * - a freeze counts only if the leader of the source group has confirmed its index and term: in some protocols an applied entry
+ *   can be lost. Where operators appoint the leader a confirmed one can be lost too, so a freeze of another term restarts the
+ *   transfer;
  * - a report says what a checkpoint has made durable. So after a restart of all members most of them still have the slots that
- *   the group adopts.
+ *   the group imports.
  */
 import { ByteReader } from '../../../base/bytes.js';
 import { decode, encode } from '../../../base/codec.js';
@@ -31,27 +33,27 @@ import { PROGRESS, SLOT_REPORT, type SlotOrder } from './slot-intake-codec.js';
 
 /** Pause before another member is asked for a slot. */
 const RETRY_MS = 100;
-/** Interval at which a question is repeated, so that the sender goes on. */
+/** The interval at which a request is repeated, so that the sender keeps the transfer alive. */
 const REPEAT_MS = 1000;
 /** After this time without a message the sender counts as gone. */
 const SILENCE_MS = 4000;
-/** Time for which slots are gathered that one checkpoint makes durable. */
+/** How long slots are collected so that one checkpoint makes them all durable. */
 const GATHER_MS = 200;
 
-/** The log does not wait longer for slots of which nothing comes. */
+/** The log stops waiting for slots when none of their data has arrived for this long. */
 const GIVE_UP_MS = 10_000;
 
 const NO_CHANGE = { version: 0, timeMs: 0 };
 
-/** The replica of the giving group on this node. */
+/** The source group's replica on this node. */
 export interface GiverHere {
   readonly machine: Pick<GroupStateMachine, 'slotTable' | 'missingSlots'>;
   readonly isReady: boolean;
-  /** Returns whether the state is complete and reflects this entry, and not another one in its place. */
+  /** Returns whether the state is complete and reflects this entry, and not another one at the same index. */
   hasApplied(index: number, term: number): boolean;
 }
 
-/** The node, as far as this part needs it. */
+/** The parts of the node that `SlotIntake` uses. */
 export interface SlotIntakeNode {
   map(): ClusterMap | undefined;
   toNode(node: NodeId, group: number, kind: MessageKind, body: Buffer): void;
@@ -63,7 +65,7 @@ export interface SlotIntakeNode {
 }
 
 interface ComingSlot extends SlotMove {
-  /** `index` 0: the slot is not frozen yet. */
+  /** An `index` of 0 means that the slot is not frozen yet. */
   freeze: Freeze;
   /** The last reported progress. */
   progress: number;
@@ -79,9 +81,9 @@ export class SlotIntake implements SlotTarget {
   readonly #coming = new Map<number, ComingSlot>();
   /** The slots that are being fetched, by the number of their transfer. */
   readonly #fetched = new Map<number, ComingSlot>();
-  /** Slots that have got further since the last checkpoint began. */
+  /** Slots that have made progress since the last checkpoint began. */
   readonly #reached = new Map<ComingSlot, number>();
-  /** The number of slots that should get further before the next checkpoint, as of the last tick. */
+  /** The number of slots that should make progress before the next checkpoint, as of the last tick. */
   #openCount = 0;
   /** The slots of the entry for which the log waits, and when the last part of any of them came. */
   #awaited: { readonly slots: ReadonlySet<number>; heardAtMs: number } | undefined;
@@ -98,7 +100,7 @@ export class SlotIntake implements SlotTarget {
     return false;
   }
 
-  /** The leader names the slots that come next. */
+  /** Handles the leader's message that names the slots to fetch next. */
   ordered(leader: NodeId, { freeze, slots }: SlotOrder): void {
     this.#leader = leader;
     const wanted = new Map(slots.map((ordered) => [ordered.slot, ordered]));
@@ -152,7 +154,7 @@ export class SlotIntake implements SlotTarget {
       this.#replica.machine.incomingSlots.takeOver(moved);
   }
 
-  /** Called before an adoption is applied. Afterwards the whole incoming slots are those that reflect its freeze. */
+  /** Called before an import entry is applied. Afterwards the only complete incoming slots are those that reflect its freeze. */
   prepareAdoption({ slots, freeze }: Adoption): void {
     for (const moved of slots) {
       if (!this.#replica.machine.slotTable.mayAdopt(moved)) continue;
@@ -162,8 +164,9 @@ export class SlotIntake implements SlotTarget {
   }
 
   /**
-   * Must this replica get slots before it applies the entry that adopts them? The giving group keeps them until every member here
-   * has them. When no member of that group can be reached, the slots have to come from this group after all.
+   * Returns whether this replica must fetch slots before it applies the entry that imports them. The source group keeps them
+   * until every member here has them. If no member of that group can be reached, the slots have to come from this group after
+   * all.
    */
   mustWaitFor({ slots, freeze }: Adoption): boolean {
     const { slotTable, incomingSlots } = this.#replica.machine;
@@ -191,9 +194,9 @@ export class SlotIntake implements SlotTarget {
   }
 
   /**
-   * The replica of the giving group on this node, if it has the slot or will get it. A replica whose state came from another member
-   * may never have had a slot that has been frozen since. One that began after this group had asked for the slot leaves it to this
-   * group.
+   * Returns the source group's replica on this node, if it has the slot or will get it. A replica whose state came from another
+   * member may never have had a slot that has been frozen since. One that was created after this group had requested the slot
+   * leaves it to this group.
    */
   #giverOf(coming: ComingSlot): GiverHere | undefined {
     const giver = this.#replica.host.slots.replicaHere(coming.freeze.from);
@@ -217,7 +220,7 @@ export class SlotIntake implements SlotTarget {
 
   #goOn(coming: ComingSlot, nowMs: number): void {
     const giver = this.#giverOf(coming);
-    // What this replica still lacks of an adopted slot comes from its own group.
+    // Once a slot is imported, whatever this replica still lacks of it comes from its own group.
     const isAdopted = this.#replica.machine.slotTable.moveOf(coming.slot) >= coming.move;
     const isOver = isAdopted || this.#progressOf(coming) === PROGRESS.all;
     if (isOver || giver !== undefined) this.#endTransfer(coming);
@@ -286,7 +289,10 @@ export class SlotIntake implements SlotTarget {
     if (progress > coming.progress) this.#reached.set(coming, progress);
   }
 
-  /** One checkpoint for as many slots as possible. The one before the freeze leaves little for the one after it. */
+  /**
+   * Requests one checkpoint for as many slots as possible. The checkpoint before the freeze leaves little work for the one after
+   * it.
+   */
   #makeDurable(nowMs: number): void {
     if (this.#isWriting || this.#reached.size === 0) return;
     this.#gatheringSinceMs ??= nowMs;
@@ -305,7 +311,7 @@ export class SlotIntake implements SlotTarget {
   #report(): void {
     const { group, host, machine, isReady, areMigrationsCommitted } = this.#replica;
     if (this.#leader === undefined || this.#coming.size === 0) return;
-    // The records of an adoption that the group has lost are dropped together with the state.
+    // If the group loses the import entry, the imported records are dropped together with the state.
     const mayBeDropped = (moved: SlotMove): boolean =>
       !isReady || (!areMigrationsCommitted && !machine.slotTable.mayAdopt(moved));
     const report = [...this.#coming.values()].map((coming) => ({
@@ -317,7 +323,7 @@ export class SlotIntake implements SlotTarget {
     host.slots.toNode(this.#leader, group, MESSAGE.slotsHeld, encode(SLOT_REPORT, report));
   }
 
-  // Transfers from members of the giving group
+  // Transfers from members of the source group
 
   chunkCame(from: NodeId, body: Buffer): void {
     if (this.#fetched.size === 0) return;
@@ -329,7 +335,7 @@ export class SlotIntake implements SlotTarget {
     this.#makeDurable(this.#nowMs);
   }
 
-  /** The sender reports that the transfer is still in progress. */
+  /** Handles the sender's keepalive, which says that the transfer is still in progress. */
   reassured(from: NodeId, body: Buffer): void {
     const transfer = this.#fetched.get(decode(SLOT_PROGRESS, body).transferId)?.transfer;
     if (transfer?.from === from) transfer.lastHeardMs = this.#nowMs;

@@ -1,13 +1,13 @@
 /**
- * Moves slots as the cluster map plans it. This part runs on the leader of each group. It gets the slots that this group is to
- * have, and gives away the slots that other groups ask for.
+ * Migrates slots as the cluster map plans it. This part runs on the leader of each group. It imports the slots that this group is
+ * to have, and hands over the slots that other groups request.
  *
- *   receiving group                                     giving group
- *   its members fetch slots (`slot-intake.ts`)   ◄────  serves them meanwhile
- *   most members have nearly all                 ────►  freezes them in its log, and refuses requests for them from then on
- *   its members fetch the rest                   ◄────  tells what it knows besides the records
- *   most members have all on disk: adopts them in its log
- *   reports to group 0; the map names the new owner ──► forgets them in its log
+ * The steps of a migration:
+ * - the target's members fetch the slots (`slot-intake.ts`), while the source keeps serving them;
+ * - when most members have nearly all data, the source freezes the slots in its log, and rejects requests for them from then on;
+ * - the source sends the slots' metadata, and the target's members fetch the rest;
+ * - when most members have everything on disk, the target imports (adopts) the slots in its log;
+ * - the target reports to group 0, the map names the new owner, and the source forgets the slots in its log.
  *
  * No records are in the logs. So a slot can be of any size, and only recent changes are left to fetch while requests wait.
  *
@@ -15,13 +15,13 @@
  * new leader can continue, and steps can be repeated without harm.
  *
  * Invariants:
- * - a group adopts a slot only when its leader and most members with data have all of it on disk. A member that lacks it then
+ * - a group imports a slot only when its leader and most members with data have all of it on disk. A member that lacks it then
  *   fetches it from its own group;
  * - a leader sends and reports only what the next leader is certain to know (`isSettled`);
- * - while movements are paused, no group asks for slots, and no slot is frozen. Slots that are already frozen still arrive,
+ * - while migrations are paused, no group requests slots, and no slot is frozen. Slots that are already frozen still arrive,
  *   because requests wait for them.
  *
- * Where operators name the leaders, slots are forgotten later (`given-slots.ts`).
+ * Where operators appoint the leaders, slots are forgotten later (`given-slots.ts`).
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../../base/bytes.js';
 import { decode, encode } from '../../../base/codec.js';
@@ -62,36 +62,36 @@ export const SLOT_MOVE_KINDS: readonly MessageKind[] = [
   MESSAGE.slotsHeld,
 ];
 
-/** The node, as far as moving slots need it. */
+/** The parts of the node that slot migration uses. */
 export interface SlotMoverHost extends SlotIntakeNode {
   /** Sends a message to the leader of a group, which may be this node. The message is dropped if no leader is known. */
   toLeader(group: number, kind: MessageKind, body: Buffer): void;
-  /** Reports to group 0 that these slots have arrived in the logs of these replications. */
+  /** Reports to group 0 that these slots have arrived in the logs of these replication kinds. */
   report(slots: readonly ArrivedSlots[], replications: readonly string[]): void;
   /** Shared by all groups of the node. */
   readonly pace: MovePace;
   readonly rounds: MoveRounds;
-  /** Determines when it is this log's turn. */
+  /** Determines when this log may migrate a slot, relative to the group's other logs. */
   readonly order: MoveOrder;
 }
 
-/** What the giving group knows of slots that it has frozen, besides their records. */
+/** The source group's metadata for slots that it has frozen: everything except their records. */
 interface Offer {
-  /** The entry by which this group adopts them. */
+  /** The entry with which this group imports them. */
   readonly entry: Buffer;
   readonly slots: readonly ComingSlot[];
   readonly freeze: Freeze;
 }
 
-/** Time after which a question, a proposal or a report is repeated. */
+/** Time after which a request, a proposal or a report is repeated. */
 const REPEAT_MS = 300;
-/** Time after which frozen slots are sent without a question: the plan may have changed, or movements may be paused. */
+/** Time after which frozen slots are offered without a request: the plan may have changed, or migrations may be paused. */
 const OFFER_MS = 1000;
-/** Interval at which a leader looks for slots that an earlier leader has given away. */
+/** Interval at which a leader looks for slots that an earlier leader has migrated away. */
 const LOOK_MS = 1000;
 /** Pause between two batches. It gives requests to all groups a moment in which every slot is where the map says. */
 const PAUSE_MS = 60;
-/** Slots that are ready do not wait longer for others, which may be large. */
+/** The longest time for which ready slots wait for the others of their batch, which may be large. */
 const WAIT_MS = 500;
 
 export class SlotMover {
@@ -104,27 +104,27 @@ export class SlotMover {
   /** Slots that should come here according to the map and have not been reported as arrived, or were lost here. */
   #coming: readonly ComingSlot[] = [];
   #nextStepMs = 0;
-  /** The leader that gets an answer when these slots are frozen. */
+  /** The target leader that gets a response once these slots are frozen. */
   #asked: { readonly node: NodeId; readonly group: number; readonly slots: readonly SlotMove[] } | undefined;
   #nextForgetMs = 0;
   #nextOfferMs = 0;
   #nextLookMs = 0;
   #nextArrivalMs = 0;
   readonly #given: GivenSlots | undefined;
-  /** The slots that members are getting now. */
+  /** The slots that members are fetching now. */
   #order: SlotOrder | undefined;
   #offer: Offer | undefined;
   /** When the source is asked to confirm the freeze of the offer. */
   #nextConfirmMs = 0;
-  /** The slots of the last adoption that this leader has proposed. */
+  /** The slots of the last import that this leader has proposed. */
   #proposed: readonly SlotMove[] = [];
-  /** Adopted slots that another group keeps until all members here have them. */
+  /** Imported slots that the source group keeps until all members here have them. */
   #unconfirmed: readonly SlotMove[] = [];
   /** What members have reported of each slot. */
   readonly #reports = new Map<NodeId, ReadonlyMap<number, SlotProgress>>();
   /** When the first of the ordered slots was ready. */
   #readySinceMs: number | undefined;
-  /** Until this time a question or a proposal is in flight. */
+  /** Until this time a request or a proposal counts as in flight. */
   #busyUntilMs = 0;
   /** No slot is frozen before this time. */
   #pauseUntilMs = 0;
@@ -186,7 +186,7 @@ export class SlotMover {
     this.#reports.clear();
   }
 
-  /** An earlier version of Quoin has stopped in the middle of a slot that came through the log. */
+  /** Finishes or drops a slot that was arriving through the log when an earlier version of Quoin stopped. */
   #endArrival(nowMs: number): void {
     const { slotArrivals } = this.#machine;
     const arrival = slotArrivals.current;
@@ -223,7 +223,7 @@ export class SlotMover {
     this.#busyUntilMs = 0;
   }
 
-  // Receiving
+  // Target side
 
   #follow(map: ClusterMap, nowMs: number): void {
     const hadSome = this.#coming.length > 0;
@@ -254,7 +254,8 @@ export class SlotMover {
       return;
     }
     if (this.#offer?.slots.some((slot) => !slotTable.mayAdopt(slot)) === true) this.#offer = undefined;
-    // Requests are waiting for slots that the previous log has adopted. Members can fetch the others meanwhile.
+    // Slots that the previous log has imported go first, because requests are waiting for them. Members can fetch the others
+    // meanwhile.
     const inTurn = order.inTurn(map, this.#group, this.#coming);
     this.#command(this.#mayBegin(map, nowMs) ? [...new Set([...inTurn, ...this.#coming])] : []);
   }
@@ -264,13 +265,13 @@ export class SlotMover {
     if (committed.length > 0) this.#host.report(rangesOf(committed), loggedReplications(map));
   }
 
-  /** Can slots start to move? */
+  /** Returns whether slots may start to migrate. */
   #mayBegin(map: ClusterMap, nowMs: number): boolean {
     const { order, rounds } = this.#host;
     return !order.isFirst(map) || (map.movesPausedSince === undefined && rounds.mayBegin(map, nowMs));
   }
 
-  /** Orders the members to get the offered slots, and as many of the next ones as move at a time. */
+  /** Tells the members to fetch the offered slots, and up to `LIMITS.maxMovingSlots` of the next ones. */
   #command(next: readonly ComingSlot[]): void {
     const offer = this.#offer;
     const from = offer?.freeze.from ?? next[0]?.from ?? 0;
@@ -282,7 +283,7 @@ export class SlotMover {
         .filter((coming) => coming.from === from && !offered.has(coming.slot))
         .slice(0, LIMITS.maxMovingSlots)
         .map(({ slot, move }) => ({ slot, move, isFrozen: false })),
-      // Their freeze is in the entry that has adopted them, and is not that of the offer.
+      // Their freeze is the one in the entry that imported them, not that of the offer.
       ...this.#unconfirmed.map(({ slot, move }) => ({ slot, move, isFrozen: false })),
     ];
     this.#order = { freeze: offer?.freeze ?? { from, index: 0, term: 0 }, slots };
@@ -290,7 +291,7 @@ export class SlotMover {
     for (const node of this.#members) this.#host.toNode(node, this.#group, MESSAGE.slotsComing, body);
   }
 
-  /** Takes the next step once the members have got far enough. */
+  /** Takes the next step once the members have made enough progress. */
   #goOn(map: ClusterMap, nowMs: number): void {
     const order = this.#order;
     if (order === undefined || nowMs < this.#busyUntilMs) return;
@@ -319,7 +320,7 @@ export class SlotMover {
     this.#host.toLeader(source, MESSAGE.slotsWanted, writer.take());
   }
 
-  /** Proposes the adoption once enough members have the offered slots. */
+  /** Proposes the import once enough members have the offered slots. */
   #adopt(map: ClusterMap, { entry, slots, freeze }: Offer, nowMs: number): void {
     const isReady = (moved: SlotMove): boolean =>
       this.#isHeld(moved, PROGRESS.all) && !this.#machine.incomingSlots.isOutdated(moved.slot, freeze.term);
@@ -351,12 +352,12 @@ export class SlotMover {
     if (this.#map !== undefined) this.#goOn(this.#map, nowMs);
   }
 
-  /** The giving group has frozen slots, and tells what it knows of them. */
+  /** Handles the source group's offer, which carries the metadata of slots that it has frozen. */
   #receiveOffer(entry: Buffer, nowMs: number): void {
     const adoption = readAdoption(entry);
     if (adoption === undefined) throw new DecodeError('slots are given by an entry that adopts them');
     const { slotTable } = this.#machine;
-    // A later freeze would make the members drop the records that the proposed adoption needs.
+    // A later freeze would make the members drop the records that the proposed import needs.
     if (this.#proposed.some((moved) => slotTable.moveOf(moved.slot) < moved.move)) return;
     const wanted = new Map(this.#coming.map((coming) => [coming.slot, coming]));
     const slots = adoption.slots.flatMap((moved) => {
@@ -372,7 +373,7 @@ export class SlotMover {
     if (this.#map !== undefined) this.#step(this.#map, nowMs);
   }
 
-  /** The group that gave these slots asks whether they are safe here. */
+  /** Handles the source group's request to confirm that these slots are safe here. */
   #receiveQuestion(from: NodeId, body: Buffer, nowMs: number): void {
     if (this.#given === undefined || this.#map === undefined) return;
     const known = new Set(this.#coming.map(({ slot }) => slot));
@@ -384,9 +385,9 @@ export class SlotMover {
     this.#nextStepMs = Math.min(this.#nextStepMs, nowMs);
   }
 
-  // Giving
+  // Source side
 
-  /** The members of another group have nearly all of these slots, and its leader asks to freeze them. */
+  /** Handles a target leader's request to freeze slots, which it sends once its members have nearly all of their data. */
   #receiveWanted(from: NodeId, body: Buffer): void {
     const reader = new ByteReader(body);
     const group = reader.varint();
@@ -404,7 +405,7 @@ export class SlotMover {
     if (slots.length > 0 && this.#propose(encodeFreeze(slots))) this.#asked = { node: from, group, slots };
   }
 
-  /** Can slots be given that are not frozen yet? */
+  /** Returns whether slots that are not frozen yet may be handed over. */
   #mayGive(): boolean {
     const map = this.#host.map();
     return map !== undefined && (!this.#host.order.isFirst(map) || map.movesPausedSince === undefined);
@@ -419,7 +420,7 @@ export class SlotMover {
     send(this.#machine.slotMoves.encodeAdoptFetched(frozen, freeze));
   }
 
-  /** Sends frozen slots to the group that should get them according to the map. */
+  /** Offers frozen slots again to their target group according to the map. */
   #offerAgain(map: ClusterMap, nowMs: number): void {
     const leaving = this.#machine.slotTable.leaving();
     this.#nextOfferMs = nowMs + OFFER_MS;
@@ -443,7 +444,7 @@ export class SlotMover {
   }
 }
 
-/** Finds a movement in the map. Undefined: the movement has ended. */
+/** Finds a migration in the map. Returns undefined if it has ended. */
 function movementOf({ moves }: ClusterMap, { slot, move }: SlotMove): SlotMovement | undefined {
   return moves?.find(({ first, last, movement }) => movement === move && slot >= first && slot <= last);
 }

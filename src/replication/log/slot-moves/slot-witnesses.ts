@@ -3,25 +3,25 @@
  * not know: otherwise two groups would own the same slot.
  *
  * Where members elect their leader, enough replicas must have the entries that the next leader is certain to have them. Where
- * operators name the leader, one replica is enough. If that replica is away or far behind, the primary continues alone after a
+ * operators appoint the leader, one replica is enough. If that replica is away or far behind, the primary continues alone after a
  * moment (`given-slots.ts` handles the consequences).
  */
 import type { Clock } from '../../../env/env.js';
 import type { LogCore } from '../../../protocol/log-core.js';
 
-/** Time that a replica needs at most if it keeps up. */
+/** The time within which a replica that keeps up is expected to have an entry. */
 const PATIENCE_MS = 1000;
 
 export class SlotWitnesses {
   readonly #core: Pick<LogCore, 'primary'>;
-  /** Does an operator name the leaders? */
+  /** Whether an operator appoints the leaders. */
   readonly isDecidedByHand: boolean;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  /** The last entry about moving slots, or the end of the log that this leader took over. */
+  /** The index of the last entry about migrating slots, or the end of the log that this leader inherited. */
   #index = 0;
-  /** The state reflects no entry about slots after this one. Undefined: it came from a checkpoint or a snapshot. */
+  /** The state reflects no entry about slots after this index. Undefined if the state came from a checkpoint or a snapshot. */
   #appliedIndex: number | undefined;
-  /** Since when no replica has this entry. */
+  /** When the wait for a replica to store `#index` began. */
   #sinceMs = 0;
   /** No replica had the entry in time, and none has caught up since then. */
   #isAlone = false;
@@ -64,7 +64,7 @@ export class SlotWitnesses {
     return primary.settledIndex >= this.#appliedIndex;
   }
 
-  /** Has this entry been applied here? */
+  /** Returns whether the entry at `#index` has been applied here. */
   isApplied(appliedIndex: number): boolean {
     return appliedIndex >= this.#index;
   }
@@ -74,7 +74,7 @@ export class SlotWitnesses {
     return primary === undefined || primary.storedIndex(replicas) >= this.#index;
   }
 
-  /** Can other groups be told? */
+  /** Whether other groups may be told what this leader has done with slots. */
   get isSettled(): boolean {
     const isStored = this.#isStoredBy(1);
     this.#isAlone =
@@ -84,7 +84,7 @@ export class SlotWitnesses {
     return isStored || this.#isAlone;
   }
 
-  /** Do all members of the group have this entry? */
+  /** Whether all members of the group have the entry at `#index`. */
   get isHeldByAll(): boolean {
     return this.#isStoredBy(Number.POSITIVE_INFINITY);
   }
