@@ -47,7 +47,7 @@ export function findActiveMoves(map: ClusterMap): Map<number, SlotMovement> {
   return moves;
 }
 
-/** Returns the migrations that may have begun, by slot. No group requests slots that were planned during the present pause. */
+/** Returns the migrations that may have begun, by slot. No group requests slots that were planned during the current pause. */
 export function findBegunMoves(map: ClusterMap): Map<number, SlotMovement> {
   const { epoch, movesPausedSince = epoch } = map;
   const moves = findActiveMoves(map);

@@ -28,13 +28,19 @@ import { ownedRanges } from './map-codec.js';
 
 /** With more voters group 0 would be slower and hardly safer; all other nodes get the map from their peers. */
 const MAX_MAP_VOTERS = 5;
-/** Fewer nodes with the role `map` do not decide the map alone, because two of them would not survive the loss of one. */
+/**
+ * Nodes with the role `map` are the only voters of group 0 only if there are at least this many: two would not survive the loss
+ * of one.
+ */
 const MIN_MAP_NODES = 3;
 
-/** Replicas in a cluster whose map does not have the configured number: it may have had fewer nodes. */
+/**
+ * Replication factor assumed when the map does not record the configured one. The group size alone is no guide, because the
+ * cluster may have had fewer nodes than replicas.
+ */
 const DEFAULT_REPLICAS = 3;
 
-/** True for a node that groups can be made of. */
+/** Returns whether the node is eligible as a data member of groups. */
 export function storesData({ roles, leaving, spare }: NodeDescription): boolean {
   return roles.includes('storage') && leaving !== true && spare !== true;
 }
@@ -43,7 +49,7 @@ function decidesMap({ roles, leaving, spare }: NodeDescription): boolean {
   return roles.includes('map') && leaving !== true && spare !== true;
 }
 
-/** True for a node that does not store data, and that a group may need all the same. */
+/** Returns whether the node is eligible as a voter without data, through the role `log` or `map`. */
 export function votesWithoutData(node: NodeDescription): boolean {
   return keepsLogs(node) || decidesMap(node);
 }
@@ -67,7 +73,7 @@ function findBaseOwners(map: ClusterMap): Uint16Array {
   return owners;
 }
 
-/** The map's placement applied to these nodes, starting from these owners. */
+/** Runs the map's placement for the given nodes, starting from the given slot owners. */
 export function placedFor(
   map: ClusterMap,
   nodes: readonly NodeDescription[],
@@ -86,7 +92,10 @@ interface Arranged {
   readonly wantedOwners: Uint16Array;
 }
 
-/** The map with these nodes, and groups that follow them; the slots still have to move to their new owners. */
+/**
+ * Returns the map with the given nodes and with groups updated to match, and the desired slot owners. The slots still have to be
+ * migrated.
+ */
 export function arranged(map: ClusterMap, nodes: readonly NodeDescription[]): Arranged {
   const { placement, replicas } = arrangementOf(map);
   const placed = placedFor(map, nodes);
@@ -111,7 +120,7 @@ export function arranged(map: ClusterMap, nodes: readonly NodeDescription[]): Ar
   };
 }
 
-/** The groups after a change of nodes with the role `log` or `map`: no data moves. */
+/** Returns the groups after a change of nodes with the role `log` or `map`. No data moves. */
 export function withVotersOf(
   map: ClusterMap,
   nodes: readonly NodeDescription[],
@@ -125,9 +134,9 @@ export function withVotersOf(
 }
 
 /**
- * Chooses the nodes that decide the map: those with the role `map` if there are enough. Otherwise the present ones that stay, then
- * others that store data; a node with only the role `log` is added where the number would be even. It has the map like every other
- * node.
+ * Chooses the voters of group 0: nodes with the role `map` if there are enough. Otherwise it takes the current voters that
+ * remain, then other storage nodes. If their number is even, it adds a node with only the role `log`, which has the map like
+ * every other node.
  */
 export function mapVoters(present: readonly NodeId[], nodes: readonly NodeDescription[]): readonly NodeId[] {
   const inOrder = (able: (node: NodeDescription) => boolean): NodeId[] => {
@@ -192,7 +201,7 @@ export function tidied(map: ClusterMap): Partial<ClusterMap> {
   for (const { before } of map.replicas?.slots ?? []) for (const id of before) holding.add(id);
   const nodes = map.nodes.filter(({ id, leaving }) => leaving !== true || holding.has(id));
   if (nodes.length === map.nodes.length) return { ...map, groups, nodes: map.nodes };
-  // The nodes after a removed one keep their ordinals, and the next node to join does not get its ordinal at once.
+  // The remaining nodes keep their ordinals, and the next node to join does not immediately reuse the ordinal of a removed one.
   const ordinals = ordinalsOf(map);
   return {
     ...map,

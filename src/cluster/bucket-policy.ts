@@ -5,7 +5,7 @@
  * Invariants:
  * - a description has the part of its own replication kind (`store/replication`) and of no other;
  * - a description has `retention` only where it sets a bound, and only with the memory engine;
- * - settled properties keep their meaning: name, replication and engine never change, and a flush is not undone.
+ * - some properties are permanent: name, replication and engine never change, and a flush is not undone.
  */
 
 import { LIMITS } from '../base/limits.js';
@@ -15,13 +15,13 @@ import { type PolicyRefusal, type ReplicationKind, refusedPolicy } from '../stor
 import type { BucketDescription, RetentionPolicy } from '../store/types.js';
 import type { BucketChanges, BucketSpecification } from './map.js';
 
-/** Expiry times, and so times to live, are below this (the contract of engines). */
+/** Exclusive upper bound for expiry times, and therefore for TTLs, as the engine contract requires. */
 const TTL_END_MS = 2 ** 48;
 const EVICTIONS: ReadonlySet<string> = new Set(['noeviction', 'lru', 'lfu']);
 const BUCKET_NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]*$/;
 const UNBOUNDED: RetentionPolicy = { maxIdleMs: 0, maxMemoryBytes: 0, eviction: 'noeviction' };
 
-/** Properties of buckets of every replication. */
+/** Properties that can be changed on any bucket, whatever its replication. */
 const CHANGEABLE: readonly string[] = ['ttlMs', 'maxIdleMs', 'maxMemoryBytes', 'eviction', 'historyBytes'];
 const FIXED: readonly string[] = ['id', 'name', 'replication', 'engine', 'keys'];
 
@@ -29,7 +29,7 @@ export function isRefusal(outcome: BucketDescription | PolicyRefusal): outcome i
   return 'code' in outcome;
 }
 
-/** The bucket for a specification; `groupSize`: members of the groups that hold data. */
+/** Validates a specification and returns the bucket's description or an error. `groupSize` is the number of members in a data group. */
 export function bucketFrom(
   id: number,
   specification: BucketSpecification,
@@ -58,7 +58,7 @@ export function bucketFrom(
   );
 }
 
-/** The bucket after the changes. */
+/** Returns the bucket with the changes applied, or an error if they are invalid. */
 export function changedBucket(
   bucket: BucketDescription,
   changes: BucketChanges,
@@ -90,7 +90,7 @@ export function changedBucket(
   );
 }
 
-/** The bucket after a flush of everything up to this version; the version never goes back. */
+/** Returns the bucket after a flush of everything up to `version`. The flush version never decreases. */
 export function flushedBucket(bucket: BucketDescription, version: number): BucketDescription | PolicyRefusal {
   if (bucket.quorum === undefined)
     return refusedPolicy('NOT_SUPPORTED', `bucket '${bucket.name}' is not flushed through the cluster map`);
@@ -156,7 +156,7 @@ function refusedKind(specification: BucketSpecification): PolicyRefusal | undefi
   return undefined;
 }
 
-/** Refuses a key that belongs to another kind of replication. */
+/** Returns the error for an option that belongs to another kind of replication. */
 function ofOtherKind(
   key: string,
   owner: ReplicationKind,
@@ -174,7 +174,7 @@ function isMilliseconds(value: number): boolean {
   return Number.isSafeInteger(value) && value >= 0 && value < TTL_END_MS;
 }
 
-/** The groups' logs cannot represent such times, and replicas would stop: so they must not get into the map. */
+/** Rejects durations that the groups' logs cannot represent. If one got into the map, replicas would stop. */
 function refusedTime(key: string, valueMs: number): PolicyRefusal | undefined {
   if (isMilliseconds(valueMs)) return undefined;
   return refusedPolicy('WRONG_ARGUMENTS', 'must be a whole number of milliseconds from 0 to 2^48 - 1', key);

@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - no two such buckets share a slot;
- * - the choice follows from the map alone, so that all nodes make the same;
+ * - the choice follows from the map alone, so that all nodes make the same choice;
  * - the slot belongs to a group with the fewest such buckets, because each of them is as large as its slot.
  */
 import { invariant } from '../base/errors.js';
@@ -13,7 +13,7 @@ import { type BucketSpecification, type ClusterMap, plannedOwners } from './map.
 
 type Slots = Pick<ClusterMap, 'slotOwners' | 'moves' | 'buckets'>;
 
-/** A new bucket with the places that its specification asks for. */
+/** Assigns a slot to a new bucket if its specification asks for `keys: 'together'`. */
 export function withPlaces(
   map: Slots,
   bucket: BucketDescription,
@@ -37,7 +37,7 @@ function slotFor(map: Slots, { id }: BucketDescription): number {
   const [chosen] = [...groups.values()]
     .filter(({ free }) => free.length > 0)
     .sort((left, right) => left.buckets - right.buckets || left.group - right.group);
-  // Anywhere in the group: where it is divided later, its buckets are too.
+  // Hashing spreads such buckets over the group's slots, so that a later split of the group also splits its buckets.
   const slot = chosen?.free[mix32(id) % chosen.free.length];
   invariant(slot !== undefined, 'there are more slots than buckets');
   return slot;

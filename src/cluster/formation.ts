@@ -1,6 +1,6 @@
 /**
- * How a new cluster forms: every first node introduces itself to all the others; once a node has heard all of them it computes
- * the first map, and all compute the same one. Where some are missing a majority decides which nodes are in it.
+ * Cluster bootstrap: every initial node introduces itself to all the others. Once a node has heard from all of them it computes
+ * the first map, and all compute the same one. If some are missing, a majority decides which nodes the map includes.
  */
 
 import { createHash } from 'node:crypto';
@@ -20,7 +20,7 @@ import { type BucketSpecification, type ClusterMap, groupSizeOf, type NodeDescri
 export function firstMap(options: {
   readonly clusterName: string;
   readonly nodes: readonly NodeDescription[];
-  /** Number of first nodes that are still missing. Buckets may have replicas on them as soon as they join. */
+  /** Number of initial nodes that are still missing. Buckets may have replicas on them as soon as they join. */
   readonly missing?: number;
   readonly replicas: number;
   readonly placement: PlacementName;
@@ -63,7 +63,7 @@ export function firstMap(options: {
   };
 }
 
-/** A new id for each cluster that forms. */
+/** Derives the cluster id from the ids and incarnations of the nodes, so each newly formed cluster gets a different one. */
 export function clusterIdOf(nodes: readonly NodeDescription[]): string {
   return createHash('sha256')
     .update(nodes.map((node) => `${node.id}=${node.incarnation}`).join(','))
@@ -71,7 +71,7 @@ export function clusterIdOf(nodes: readonly NodeDescription[]): string {
     .slice(0, 32);
 }
 
-/** A role that none of these nodes has and that every cluster needs. */
+/** Returns a role that every cluster needs and that none of these nodes has, if there is one. */
 export function missingRole(nodes: readonly NodeDescription[]): 'storage' | 'coordinator' | undefined {
   if (!nodes.some(storesData)) return 'storage';
   return nodes.some(({ roles }) => roles.includes('coordinator')) ? undefined : 'coordinator';

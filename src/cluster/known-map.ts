@@ -2,11 +2,11 @@
  * The newest cluster map that this node knows, with tables for frequent look-ups.
  *
  * Two maps are stored as files: the first one that this node had, on which group 0 replays its log, and the newest. Later ones
- * come from the note of group 0, from its log, or from peers.
+ * come from the checkpointed state of group 0, from its log, or from peers.
  *
  * Invariants:
  * - the epoch never goes back;
- * - a map is durable before anything follows from it. So after a restart this node knows every bucket that its journal has
+ * - a map is durable before the node acts on it. So after a restart this node knows every bucket that its journal has
  *   records of, even when no other node can be reached.
  */
 import { invariant, QuoinError } from '../base/errors.js';
@@ -36,9 +36,9 @@ export interface StoredMaps {
   readonly newest: ClusterMap;
 }
 
-/** Maps that newer ones have replaced, as bytes: the latest that fit. */
+/** A size-limited cache of the most recent superseded maps, in encoded form. */
 class EarlierMaps {
-  /** By epoch, in its order. */
+  /** Encoded maps by epoch, in ascending order. */
   readonly #maps = new Map<number, Buffer>();
   #totalBytes = 0;
 
@@ -66,7 +66,7 @@ export class KnownMap {
   #map: ClusterMap | undefined;
   #first: ClusterMap | undefined;
   readonly #earlier = new EarlierMaps();
-  /** By every number that refers to the bucket. */
+  /** Buckets by id, including the ids of buckets that were merged into them. */
   bucketsById: ReadonlyMap<number, BucketDescription> = new Map();
   bucketsByName: ReadonlyMap<string, BucketDescription> = new Map();
   #bucketsOf = new Map<ReplicationName, Map<number, BucketDescription>>();
@@ -88,7 +88,7 @@ export class KnownMap {
     return this.#bucketsOf.get(replication) ?? NO_BUCKETS;
   }
 
-  /** Ids below were given away by this map or an earlier one; a bucket with a later id is newer than this map. */
+  /** Lower ids were assigned by this map or an earlier one. A bucket with this id or a higher one is newer than this map. */
   get nextBucketId(): number {
     return this.#map?.nextBucketId ?? 0;
   }
@@ -103,7 +103,7 @@ export class KnownMap {
     return this.#map?.epoch ?? 0;
   }
 
-  /** The map at that epoch; undefined: this node did not have it since its start, or no longer keeps it. */
+  /** Returns the map of that epoch, or undefined if this node has not seen it since it started or no longer keeps it. */
   at(epoch: number): ClusterMap | undefined {
     return epoch === this.#map?.epoch ? this.#map : this.#earlier.at(epoch);
   }
@@ -136,12 +136,12 @@ export class KnownMap {
     if (!this.#disk.exists(this.#firstPath)) this.#write(this.#firstPath, map);
   }
 
-  /** Stores the present map, durably. */
+  /** Stores the current map durably. */
   storeNewest(): void {
     if (this.#map !== undefined) this.#write(this.#newestPath, this.#map);
   }
 
-  /** False: the present map is at least as new. */
+  /** Makes `map` the current map. Returns false, and changes nothing, if the current map is at least as new. */
   adopt(map: ClusterMap): boolean {
     if (this.#map !== undefined && map.epoch <= this.#map.epoch) return false;
     const buckets = bucketsByNumber(map);
@@ -162,7 +162,10 @@ export class KnownMap {
     return true;
   }
 
-  /** To be called after a start with the buckets found on disk: one may have been dropped without a later checkpoint that removes it. */
+  /**
+   * Call this after startup with the buckets found on disk: a bucket may have been dropped without a later checkpoint that
+   * removed its data.
+   */
   foundStored(buckets: readonly number[]): void {
     this.#noteDropped(buckets);
   }

@@ -1,15 +1,15 @@
-/** The level in the cluster map: where it begins, and how it rises. */
+/** Chooses the initial level of the cluster map, and raises it. */
 import { QuoinError } from '../base/errors.js';
 import { describeRelease, FIRST_LEVEL, levelOf, speaksLevel } from '../base/levels.js';
 import type { ClusterMap, NodeDescription } from './map.js';
 import type { ChangeResult } from './map-change.js';
 
-/** The field of a map at this level. */
+/** Returns the `level` field for a map at this level. The first level is omitted. */
 export function atLevel(level: number): Pick<ClusterMap, 'level'> {
   return level === FIRST_LEVEL ? {} : { level };
 }
 
-/** A new cluster begins at the highest level that all its first nodes speak. Throws WRONG_VERSION when there is none. */
+/** Returns the level of a new cluster: the highest that all initial nodes support. Throws WRONG_VERSION if they have none in common. */
 export function firstLevel(nodes: readonly NodeDescription[]): Pick<ClusterMap, 'level'> {
   const level = Math.min(...nodes.map(({ release }) => release?.highestLevel ?? FIRST_LEVEL));
   if (nodes.every(({ release }) => release === undefined || speaksLevel(release, level)))
@@ -20,12 +20,15 @@ export function firstLevel(nodes: readonly NodeDescription[]): Pick<ClusterMap, 
   throw new QuoinError('WRONG_VERSION', `the first nodes have no level in common: ${releases.join('; ')}`);
 }
 
-/** A node as the map has it. Its release would be out of date there as soon as the node starts with another one. */
+/** Returns the node as the map stores it, without its release, which would be stale as soon as the node restarts with another one. */
 export function withoutRelease({ release: _, ...node }: NodeDescription): NodeDescription {
   return node;
 }
 
-/** The change has no condition, because a ring repeats it at any place in the order of its changes. */
+/**
+ * Raises the level. The change has no precondition, because the `chord` topology may replay it at any position in its history of
+ * changes.
+ */
 export function raiseLevel(map: ClusterMap, level: number): ChangeResult {
   if (level <= levelOf(map)) return { answer: { ok: true, level: levelOf(map) } };
   return { answer: { ok: true, level }, changed: { level } };

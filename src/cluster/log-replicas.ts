@@ -9,12 +9,12 @@ import { LIMITS } from '../base/limits.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { GroupDescription, NodeDescription } from './map.js';
 
-/** Does the node vote and keep logs, without data? */
+/** Returns whether the node has the role `log`: it votes and keeps logs, but holds no data. */
 export function isLogNode({ roles }: Pick<NodeDescription, 'roles'>): boolean {
   return roles.includes('log');
 }
 
-/** Nodes that groups may take as log replicas. */
+/** Returns whether the node is eligible as a log replica. */
 export function keepsLogs(node: NodeDescription): boolean {
   return isLogNode(node) && node.leaving !== true && node.spare !== true;
 }
@@ -28,7 +28,7 @@ export function logReplicaCount(dataNodes: number, replicas: number, available: 
   return count < most ? count + 1 : Math.max(0, count - 1);
 }
 
-/** The groups with log replicas from these nodes. Existing ones stay, as far as each node gets its share. */
+/** Chooses the log replicas of each group from these nodes. Existing ones are kept as long as no node exceeds its fair share. */
 export function withLogReplicas(
   groups: readonly GroupDescription[],
   nodes: readonly NodeDescription[],
@@ -45,7 +45,8 @@ export function withLogReplicas(
   for (const [position, { id: group, members, loggers = [] }] of groups.entries()) {
     const taken: NodeId[] = [];
     const memberZones = new Set(members.map((member) => zones.get(member)));
-    // The lowest rank comes first: present log replicas, then nodes that fail independently of the data nodes and keep the fewest logs.
+    // The lowest rank comes first: current log replicas, then nodes that fail independently of the data nodes and keep the fewest
+    // logs.
     const rankOf = ({ id, zone }: NodeDescription): readonly number[] => [
       loads.get(id)! < share ? 0 : 1,
       loggers.includes(id) ? 0 : 1,
@@ -60,7 +61,7 @@ export function withLogReplicas(
       taken.push(id);
       loads.set(id, loads.get(id)! + 1);
     }
-    // Keeps the present order, so that nothing changes when no log replica does.
+    // Keeps the current order, so that nothing changes when no log replica does.
     const staying = loggers.filter((id) => taken.includes(id));
     chosen.set(group, [...staying, ...taken.filter((id) => !staying.includes(id))]);
   }

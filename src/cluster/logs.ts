@@ -29,7 +29,7 @@ export function keepsLogsFor(map: Pick<ClusterMap, 'logs' | 'withoutRaft'>, repl
   return replication === raft.name ? map.withoutRaft !== true : foundedFor(map, replication) !== undefined;
 }
 
-/** The replication of the log that represents a group as a whole. */
+/** Returns the replication whose log represents a group as a whole. */
 export function firstReplicationOf(map: Pick<ClusterMap, 'logs' | 'withoutRaft'> | undefined): string {
   return (map && loggedReplications(map)[0]) ?? raft.name;
 }
@@ -39,7 +39,7 @@ export function mapReplicationOf(map: Pick<ClusterMap, 'decidedBy'> | undefined)
   return map?.decidedBy ?? raft.name;
 }
 
-/** Where every member of the groups accepts writes, each of them also decides changes of the map. */
+/** Chooses the replication of group 0. If the default bucket uses Mencius, where every member accepts writes, the map uses it too. */
 export function firstMapReplication(buckets: readonly BucketDescription[]): Pick<ClusterMap, 'decidedBy'> {
   const isDecentral = buckets.find(({ name }) => name === 'default')?.replication === mencius.name;
   return isDecentral ? { decidedBy: mencius.name } : {};
@@ -53,7 +53,7 @@ export function loggedReplications({
   return [...(withoutRaft ? [] : [raft.name]), ...logs.map(({ replication }) => replication)];
 }
 
-/** The members that begin this log without a state, by `memberIdOf`. */
+/** Returns the members (as `memberIdOf` names them) that start this log with an empty state. */
 export function logFoundersOf(
   map: Pick<ClusterMap, 'logs'>,
   replication: string,
@@ -85,7 +85,7 @@ export function firstLogs(buckets: readonly BucketDescription[]): Pick<ClusterMa
   return logs.length === 0 ? {} : { logs };
 }
 
-/** The logs of the map, extended by the ones that a bucket needs: these begin with the present members and slots of the groups. */
+/** Returns the map's logs plus those that the bucket needs. New logs begin with the groups' current members and slots. */
 export function withLogsFor(map: ClusterMap, bucket: BucketDescription): Pick<ClusterMap, 'logs'> {
   const [replication] = missingLogs(map, [bucket]);
   if (replication === undefined) return {};

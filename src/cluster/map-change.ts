@@ -14,17 +14,17 @@ import type {
   SlotMovement,
 } from './map.js';
 
-/** Slots that have arrived, with the movement that brought them. */
+/** A range of slots whose migration has finished. `movement` identifies the migration. */
 export interface ArrivedSlots {
   readonly first: number;
   readonly last: number;
   readonly movement: number;
 }
 
-/** Reports which records of eventual buckets a node has: everything that it is to hold, as of this step of the change of replicas, */
+/** A node's report that it has all records of eventual buckets that it must hold, as of step `since` of the replica change. */
 export interface FilledReport {
   readonly since: number;
-  /** except for slots whose former replicas are one of these lists. Absent: nothing is missing. */
+  /** Exceptions: the node still lacks the slots whose former replicas are one of these lists. Absent: nothing is missing. */
   readonly lacking?: readonly (readonly NodeId[])[];
 }
 
@@ -35,8 +35,9 @@ export type MapChange =
   /** Removes everything of an eventual bucket up to this version; a lower version than before changes nothing. */
   | { readonly change: 'flush-bucket'; readonly name: string; readonly version: number }
   /**
-   * A known node has come back with a new data directory and has lost its promises. `replaces`: the known incarnation at the time
-   * of the request. It distinguishes late requests, because the node may lose its disk again.
+   * A known node has come back with a new data directory, and so has lost its votes and acknowledged entries. `replaces` is the
+   * incarnation that the map had at the time of the request. It identifies stale requests, because the node may lose its disk
+   * again.
    */
   | { readonly change: 'renew-node'; readonly node: NodeDescription; readonly replaces?: string }
   /** A known node has new addresses. */
@@ -51,33 +52,39 @@ export type MapChange =
   | { readonly change: 'give-up-node'; readonly id: NodeId }
   /** A spare replaces another node, which leaves. */
   | { readonly change: 'replace-node'; readonly id: NodeId; readonly by: NodeId }
-  /** The members of a group have become the ones in the map with this epoch. */
+  /** Confirms that the group's members now match those in the map of this epoch. */
   | { readonly change: 'settle-group'; readonly group: number; readonly epoch: number }
   /** Plans new owners for these slots; all others stay where they are, or continue to their planned owner. */
   | {
       readonly change: 'plan-slots';
       readonly owners: readonly OwnedSlots[];
-      /** The epoch of the map that the plan is based on: with any other map it is refused. Absent: it fits every map. */
+      /**
+       * The epoch of the map that the plan is based on. The plan is rejected at any other epoch. Absent: the plan applies to any
+       * map.
+       */
       readonly epoch?: number | undefined;
     }
-  /** Pauses movements: slots stay where they are until it is undone; those already moving still arrive. */
+  /** Pauses or resumes slot migration. While it is paused no migration begins, but those in progress finish. */
   | { readonly change: 'pause-slots'; readonly paused: boolean }
-  /** These slots have arrived at their new group, in the logs of these replications. Absent: in Raft's. */
+  /** These slots have arrived at their target group in the logs of `replications`, which defaults to Raft. */
   | {
       readonly change: 'slots-moved';
       readonly slots: readonly ArrivedSlots[];
       readonly replications?: readonly string[];
     }
   /**
-   * Sets a user, or removes users. `revision` in a user is that of the state on which the change is based. Refused when no user
-   * would be left who may change users.
+   * Sets a user, or removes users. `user.revision` is the revision on which the change is based. The change is rejected if it
+   * would leave no user who may change users.
    */
   | { readonly change: 'change-users'; readonly user: UserDescription }
   | { readonly change: 'change-users'; readonly removed: readonly string[] }
-  /** The same without that condition: logs of earlier versions have these changes. */
+  /**
+   * Like `change-users`, but without the check that a user who may change users remains. Logs of earlier versions contain these
+   * changes.
+   */
   | { readonly change: 'set-user'; readonly user: UserDescription }
   | { readonly change: 'remove-user'; readonly name: string }
-  /** All nodes speak this level; a lower one than before changes nothing. */
+  /** Raises the level to one that all nodes support. A level below the current one changes nothing. */
   | { readonly change: 'raise-level'; readonly level: number }
   | ({ readonly change: 'replicas-filled'; readonly id: NodeId } & FilledReport);
 
@@ -90,7 +97,7 @@ export type MapAnswer =
   | { readonly ok: true; readonly level: number }
   | { readonly ok: false; readonly code: ErrorCode; readonly message: string };
 
-/** The result of a change: its answer, and the changed parts of the map; none when the map stays as it is. */
+/** The result of a change: the response, and the changed fields of the map. `changed` is absent if the map stays as it is. */
 export interface ChangeResult {
   readonly answer: MapAnswer;
   readonly changed?: Partial<ClusterMap>;
@@ -104,13 +111,13 @@ export function refusedBy({ code, message }: PolicyRefusal): ChangeResult {
   return refused(code, message);
 }
 
-/** The bucket in an answer; throws when the answer is an error. */
+/** Returns the bucket in a response, or throws the response's error. */
 export function unwrapAnswer(answer: MapAnswer): BucketDescription {
   if (answer.ok && 'bucket' in answer) return answer.bucket;
   throw errorOf(answer);
 }
 
-/** The node in an answer; throws when the answer is an error. */
+/** Returns the node in a response, or throws the response's error. */
 export function unwrapNode(answer: MapAnswer): NodeDescription {
   if (answer.ok && 'node' in answer) return answer.node;
   throw errorOf(answer);
@@ -121,19 +128,19 @@ export function unwrapGroup(answer: MapAnswer): GroupDescription {
   throw errorOf(answer);
 }
 
-/** The user in an answer; throws when the answer is an error. */
+/** Returns the user in a response, or throws the response's error. */
 export function unwrapUser(answer: MapAnswer): UserDescription {
   if (answer.ok && 'user' in answer) return answer.user;
   throw errorOf(answer);
 }
 
-/** The planned movements in an answer; throws when the answer is an error. */
+/** Returns the planned slot migrations in a response, or throws the response's error. */
 export function unwrapMoves(answer: MapAnswer): readonly SlotMovement[] {
   if (answer.ok && 'moves' in answer) return answer.moves;
   throw errorOf(answer);
 }
 
-/** The level in an answer; throws when the answer is an error. */
+/** Returns the level in a response, or throws the response's error. */
 export function unwrapLevel(answer: MapAnswer): number {
   if (answer.ok && 'level' in answer) return answer.level;
   throw errorOf(answer);

@@ -1,13 +1,11 @@
-/**
- * The cluster map as bytes (JSON, slot owners as runs): for peers, for notes on disk and for `GET /v1/cluster`.
- */
+/** Encodes the cluster map as JSON, with slot owners as ranges, for peers, for storage on disk and for `GET /v1/cluster`. */
 
 import { QuoinError } from '../base/errors.js';
 import { describeRelease, THIS_RELEASE } from '../base/levels.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import type { ClusterMap, OwnedSlots } from './map.js';
 
-/** Arrays of slot owners never change: a new map has a new array. */
+/** Cache for `ownedRanges`. It is safe because arrays of slot owners are immutable: a new map has a new array. */
 const knownRanges = new WeakMap<Uint16Array, readonly OwnedSlots[]>();
 
 export function ownedRanges(owners: Uint16Array): readonly OwnedSlots[] {
@@ -37,7 +35,10 @@ interface EncodedMap extends Omit<ClusterMap, 'slotOwners'> {
 
 const MAP_FORMAT = 1;
 
-/** Every field of a map decides something. A node that ignored one would act differently from the others. */
+/**
+ * The known fields. A map with any other field is rejected, because a node that ignored a field would behave differently from the
+ * others.
+ */
 const FIELDS: Readonly<Record<keyof EncodedMap, true>> = {
   format: true,
   epoch: true,
@@ -79,8 +80,8 @@ const isRange = (value: unknown): value is OwnedSlots =>
   isRecord(value) && ['first', 'last', 'group'].every((field) => typeof value[field] === 'number');
 
 /**
- * Does it have the members that every map of this format has? Their content is not checked, because the sending node wrote it as
- * a whole.
+ * Returns whether the value has the fields that every map of this format has. Their content is not checked, because the sending
+ * node wrote the map as a whole.
  */
 function isMap(value: Record<string, unknown>): value is Record<string, unknown> & EncodedMap {
   return (
@@ -106,7 +107,7 @@ function tooNew(what: string): QuoinError {
   );
 }
 
-/** The id of the cluster in the text of a map of any version. Undefined: the text is not a map. */
+/** Returns the cluster id from the JSON of a map of any version, or undefined if the text is not a map. */
 export function clusterIdIn(text: string): unknown {
   try {
     const parsed: unknown = JSON.parse(text);
@@ -116,7 +117,7 @@ export function clusterIdIn(text: string): unknown {
   }
 }
 
-/** The bytes come from a peer or a disk that has checked them; anything but a map is still an error. */
+/** Decodes a map. The peer link or disk layer has already verified the bytes, but anything other than a map still throws. */
 export function decodeMap(bytes: Buffer): ClusterMap {
   let encoded: unknown;
   try {

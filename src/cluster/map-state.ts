@@ -1,6 +1,6 @@
 /**
  * The state machine of group 0: the cluster map and its changes. Every accepted change makes a new map with the next epoch; a
- * repeated change (same request id) gets its first answer.
+ * retried change (same request id) gets its original response.
  */
 
 import { QuoinError } from '../base/errors.js';
@@ -47,7 +47,7 @@ export class MapState {
     return this.#map;
   }
 
-  /** The answer to a change that was already made; undefined: none is known. */
+  /** Returns the remembered response to a change that was already applied, if there is one. */
   answerTo(requestId: string): MapAnswer | undefined {
     return this.#answers.to(requestId);
   }
@@ -82,12 +82,12 @@ export class MapState {
   }
 }
 
-/** The map in an encoded state, as `encodeMap` writes it. */
+/** Extracts the map's JSON, as `encodeMap` writes it, from an encoded state. */
 export function mapTextOf(state: Buffer): string {
   return (JSON.parse(state.toString('utf8')) as { readonly map: string }).map;
 }
 
-/** A refusal by the placement is an answer, not a failure of the state machine. */
+/** Computes the result of a change. An error thrown by the placement becomes an error response instead of failing the state machine. */
 export function resultOrRefusal(map: ClusterMap, change: MapChange): ChangeResult {
   try {
     return resultOf(map, change);
@@ -144,7 +144,7 @@ function resultOf(map: ClusterMap, change: MapChange): ChangeResult {
   }
 }
 
-/** Newer nodes refuse such a change too until the level has risen, so all replicas keep the same map. */
+/** Rejects an unknown change. Newer nodes also reject it until the level has risen, so all replicas keep the same map. */
 function refusedAsUnknown(change: never): ChangeResult {
   const { change: name } = change as MapChange;
   return refused('LEVEL_TOO_LOW', `the change '${name}' needs a higher level than the cluster uses`);

@@ -24,13 +24,16 @@ export interface NodeDescription {
   readonly weight: number;
   /** Random id of the data directory: the same node with a new incarnation has lost its disk. */
   readonly incarnation: string;
-  /** True: the node has lost its disk, and with it its promises, since it was first known; `memberIdOf` gives its new name. */
+  /**
+   * Whether the node has ever lost its disk, and with it its votes and acknowledged entries. `memberIdOf` then gives it a new
+   * member id.
+   */
   readonly forgot?: boolean;
   /** True: the node joined an existing cluster, where another node may have had its id before. */
   readonly joined?: boolean;
   /** Topology `static`: how often the node has come back without its disk. Absent: never. */
   readonly renewals?: number;
-  /** The node's part of the versions in eventual buckets; unique among the nodes. Absent: its position among the nodes. */
+  /** The node number that is embedded in versions of eventual buckets; unique among the nodes. Absent: the node's index in `nodes`. */
   readonly ordinal?: number;
   /** The node is leaving: it hands over its data, and is removed from the map when it holds nothing. */
   readonly leaving?: boolean;
@@ -41,9 +44,12 @@ export interface NodeDescription {
   /** Used by the placement `ring` in addition to the weight. */
   readonly virtualNodes?: number;
   readonly positions?: readonly number[];
-  /** The node's configuration for the whole cluster, which applies once all nodes have the same. Absent: the present arrangement. */
+  /**
+   * The cluster-wide settings in this node's configuration. They take effect once all nodes agree. Absent: same as the current
+   * arrangement.
+   */
   readonly configured?: ConfiguredArrangement;
-  /** The release that the node runs, in its hellos. Maps do not keep it. */
+  /** The release that the node runs, as sent in its hello messages. It is not stored in maps. */
   readonly release?: Release;
 }
 
@@ -54,11 +60,11 @@ export interface GroupDescription {
   /** Topology `static`: the name of the shard. */
   readonly name?: string;
   /**
-   * Topology `static`: members replace a primary that is gone by majority. Absent: an operator names the next one. A shard keeps
-   * its way forever, because members that disagreed could have two primaries.
+   * Topology `static`: whether the members elect a new primary by majority when the old one is gone. Absent: an operator names
+   * the next one. A shard never changes this setting, because members that disagreed on it could end up with two primaries.
    */
   readonly elects?: boolean;
-  /** Topology `static`: the store gets fewer shards, and the nodes of this one hold nothing any more. Absent: false. */
+  /** Topology `static`: the number of shards is being reduced, and the nodes of this shard no longer hold anything. Absent: false. */
   readonly isEmpty?: boolean;
   readonly members: readonly NodeId[];
   /** Nodes that vote and keep the group's log, but hold no data. Absent: none. */
@@ -87,13 +93,13 @@ export interface OwnedSlots {
   readonly group: number;
 }
 
-/** Slots on their way from one group to another, both ends included. */
+/** A range of slots that is migrating from one group to another, both ends inclusive. */
 export interface SlotMovement {
   readonly first: number;
   readonly last: number;
   readonly from: number;
   readonly to: number;
-  /** The epoch of the map that planned it: a later movement of the same slot has a greater one. */
+  /** Identifies the migration: the epoch of the map that planned it. A later migration of the same slot has a greater number. */
   readonly movement: number;
 }
 
@@ -103,13 +109,16 @@ export interface ChangingSlots {
   readonly ranges: readonly (readonly [first: number, last: number])[];
   /** The members of the group that has held them so far. The bucket's first n of these are the replicas before the change. */
   readonly before: readonly NodeId[];
-  /** The values of `ReplicaChanges` for these slots only. Absent: the same as there. */
+  /**
+   * Overrides of the `ReplicaChanges` fields of the same names, for these slots only. Absent: the value in `ReplicaChanges`
+   * applies.
+   */
   readonly begun?: number;
   readonly since?: number;
   readonly filled?: readonly NodeId[];
 }
 
-/** The counts of an eventual bucket before its number of replicas changed. */
+/** The n, r and w that an eventual bucket had before its number of replicas changed. */
 export interface FormerCounts {
   readonly bucketId: number;
   readonly n: number;
@@ -119,13 +128,13 @@ export interface FormerCounts {
 
 /** The change of replicas of eventual buckets, in progress or over; `replica-changes.ts` has the rules. */
 export interface ReplicaChanges {
-  /** Epoch of its latest step. A replica that knows this step refuses coordinators that do not. */
+  /** The epoch of the latest step of the change. A replica that knows this step rejects coordinators that do not. */
   readonly since: number;
-  /** Epoch at which it began; 0: none is in progress. */
+  /** The epoch at which the change began, or 0 if none is in progress. */
   readonly begun: number;
   readonly slots: readonly ChangingSlots[];
   readonly counts: readonly FormerCounts[];
-  /** Nodes that have everything that they are to hold, as of `since`; for slots that have no list of their own. */
+  /** Nodes that have all records that they must hold, as of `since`. Applies to slots without a `filled` list of their own. */
   readonly filled: readonly NodeId[];
 }
 
@@ -135,14 +144,14 @@ export interface FoundedLogs {
   /** Absent: the logs are as old as the cluster, and began like Raft's. */
   readonly began?: {
     readonly slots: readonly OwnedSlots[];
-    /** By group, as `memberIdOf` names them. */
+    /** The initial members of each group, as `memberIdOf` names them. */
     readonly founders: readonly (readonly [group: number, founders: readonly string[]])[];
   };
 }
 
-/** The changes that made a map without a deciding group. `topology/chord/ring-history.ts` defines the other members. */
+/** The history of changes behind a map that no group decides. `topology/chord/ring-history.ts` defines the other fields. */
 export interface MapHistory {
-  /** Nodes have made some changes concurrently: so there were replicas that the present map has never had. */
+  /** Whether nodes have made changes concurrently. If so, some replicas existed that never appear in the history of the current map. */
   readonly hasForked: boolean;
 }
 
@@ -154,22 +163,22 @@ export interface ClusterMap {
   readonly level?: number;
   readonly nodes: readonly NodeDescription[];
   readonly groups: readonly GroupDescription[];
-  /** 16384 group ids. */
+  /** The id of the owning group for each of the 16384 slots. */
   readonly slotOwners: Uint16Array;
-  /** Planned and active movements; a slot may have a second movement, which begins where the first one ends. Absent: none. */
+  /** Planned and active slot migrations. A slot may have a second migration, whose source is the target of the first. Absent: none. */
   readonly moves?: readonly SlotMovement[] | undefined;
-  /** Epoch since which no further slot begins to move: movements with greater numbers have not begun. Absent: movements are not paused. */
+  /** The epoch at which slot migration was paused. Migrations with a greater `movement` have not begun. Absent: not paused. */
   readonly movesPausedSince?: number | undefined;
-  /** The slots whose next movement may begin, as ranges with both ends (`active-slots.ts`). Absent: all. @level 2 */
+  /** The slots whose next migration may begin, as inclusive ranges (`active-slots.ts`). Absent: all. @level 2 */
   readonly activeSlots?: readonly (readonly [first: number, last: number])[];
   /** The owners before any slot moved, with which the logs of their groups begin. Absent: no slot has moved. */
   readonly foundingSlots?: readonly OwnedSlots[];
   readonly buckets: readonly BucketDescription[];
-  /** Buckets that were joined to others. Absent: none. */
+  /** Buckets that were merged into others. Absent: none. */
   readonly joined?: readonly JoinedBucket[];
   /**
-   * Numbers that referred to two buckets, and are no longer used: a node that has stored a bucket under such a number finds it by
-   * its name. Absent: none.
+   * Bucket ids that referred to two buckets and are no longer used. A node that has stored a bucket under such an id looks it up
+   * by name. Absent: none.
    */
   readonly ambiguous?: readonly number[];
   /** Logs in addition to Raft's. Absent: none. */
@@ -191,16 +200,17 @@ export interface ClusterMap {
   /** Absent: a group or the nodes' files decide the map. */
   readonly history?: MapHistory;
   /**
-   * Topology `static`: the numbers of shards that the store has had in turn, since before it first got fewer; the last one is the
-   * present number, or the next one while slots move. Absent: it has only ever got more, and `groups` has that number.
+   * Topology `static`: the successive shard counts of the store, starting with the count before the first reduction. The last is
+   * the current count, or the target count while slots migrate. Absent: the count has only ever grown, and equals the number of
+   * `groups`.
    */
   readonly shardCounts?: readonly number[];
 }
 
 /**
- * The name of a node in the groups that replicate logs. A member must keep its promises, so a data directory without the promises
- * of an earlier one with the same id gets a name of its own. This applies to a node that has lost its disk, and to a node that
- * joins, since its id may have belonged to a node which has left.
+ * Returns the id under which a node is a member of replicated logs. A member must never forget its votes and acknowledged
+ * entries, so a new data directory under an earlier node id gets a member id of its own. This applies to a node that has lost its
+ * disk, and to a node that joins, since its id may have belonged to a node which has left.
  */
 export function memberIdOf({
   id,
@@ -211,7 +221,7 @@ export function memberIdOf({
   return forgot || joined ? `${id}@${incarnation}` : id;
 }
 
-/** The owners of slots after all planned movements. */
+/** Returns the slot owners as they will be after all planned migrations. */
 export function plannedOwners({ slotOwners, moves }: Pick<ClusterMap, 'slotOwners' | 'moves'>): Uint16Array {
   if (moves === undefined) return slotOwners;
   const owners = slotOwners.slice();
@@ -225,12 +235,15 @@ export function foundersOf(group: GroupDescription): readonly string[] {
   return group.founders ?? votersOf(group);
 }
 
-/** Do only operators name the group's primary? Shards say whether their members may replace it; all other groups elect. */
+/**
+ * Returns whether only an operator can name the group's primary. Shards configure this with `elects`; all other groups hold
+ * elections.
+ */
 export function isDecidedByHand({ name, elects = name === undefined }: GroupDescription): boolean {
   return !elects;
 }
 
-/** `ClusterMap.shardCounts`, for all maps. */
+/** Returns `ClusterMap.shardCounts`, or the number of groups if the map lacks that field. */
 export function shardCountsOf({
   shardCounts,
   groups,
@@ -246,18 +259,18 @@ export function votersOf({
   return loggers === undefined ? members : [...members, ...loggers];
 }
 
-/** The node behind a member's name. */
+/** Returns the node id in a member id (see `memberIdOf`). */
 export function nodeIdOf(member: string): NodeId {
   const end = member.indexOf('@');
   return end < 0 ? member : member.slice(0, end);
 }
 
-/** All numbers that refer to this bucket; its own is the first. */
+/** Returns all ids that refer to this bucket: its own first, then those of buckets that were merged into it. */
 export function numbersOf({ joined = [] }: Pick<ClusterMap, 'joined'>, { id }: BucketDescription): number[] {
   return [id, ...joined.filter(({ into }) => into === id).map(({ bucket }) => bucket.id)];
 }
 
-/** Buckets by every number that refers to them. */
+/** Indexes the buckets by every id that refers to them (see `numbersOf`). */
 export function bucketsByNumber(map: Pick<ClusterMap, 'buckets' | 'joined'>): Map<number, BucketDescription> {
   return new Map(
     map.buckets.flatMap((bucket) => numbersOf(map, bucket).map((number) => [number, bucket] as const)),
@@ -276,7 +289,7 @@ export function groupSizeOf(groups: readonly GroupDescription[]): number {
   return size;
 }
 
-/** Do requests need this group? A new one owns no slots yet. */
+/** Returns whether requests depend on this group. They do not depend on a new group, which owns no slots yet. */
 export function isNeeded({ slotOwners }: Pick<ClusterMap, 'slotOwners'>, group: number): boolean {
   return group === 0 || slotOwners.includes(group);
 }

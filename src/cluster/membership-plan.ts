@@ -1,4 +1,4 @@
-/** Plans what would move if nodes came or went: computed from a cluster map, which does not change. */
+/** Computes what would move if nodes were added or removed. This is a dry run: the cluster map does not change. */
 import { QuoinError } from '../base/errors.js';
 import { describeMoves, type PlacementMoves } from '../placement/moves.js';
 import type { PreviousPlacement } from '../placement/placement.js';
@@ -25,13 +25,13 @@ export interface MembershipPlan extends PlacementMoves {
   readonly loggers: PlacementMoves['members'];
 }
 
-/** The map after a change; throws the error with which the cluster would refuse it. */
+/** Returns the map after a change, or throws the error with which the cluster would reject it. */
 function after(map: ClusterMap, { answer, changed }: ChangeResult): ClusterMap {
   if (!answer.ok) throw new QuoinError(answer.code, answer.message);
   return { ...map, ...changed };
 }
 
-/** Throws the error with which the cluster would refuse the change. */
+/** Throws the error with which the cluster would reject the change. */
 export function planMembership(map: ClusterMap, { add, addLog, remove }: PlannedChanges): MembershipPlan {
   let next = map;
   const join = (nodes: readonly PlannedNode[], roles: readonly NodeRole[]): void => {

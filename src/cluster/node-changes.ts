@@ -46,7 +46,7 @@ export function moveNode(map: ClusterMap, node: NodeDescription): ChangeResult {
   return withNode(map, known, { ...known, resp, http, grpc });
 }
 
-/** Data moves to and from the node in the same way as when nodes come and go. */
+/** Applies a node's new configuration. Data is rebalanced in the same way as when nodes join or leave. */
 export function configureNode(map: ClusterMap, own: NodeDescription): ChangeResult {
   const { id, incarnation } = own;
   const known = map.nodes.find((candidate) => candidate.id === id);
@@ -71,7 +71,10 @@ function withNode(map: ClusterMap, before: NodeDescription, after: NodeDescripti
   };
 }
 
-/** The versions of eventual buckets have room for this number of ordinals. */
+/**
+ * Returns the first unused ordinal at or after `from`, wrapping around, or -1. Versions in eventual buckets can encode only
+ * `MAX_ORDINALS` ordinals.
+ */
 function freeOrdinal(taken: ReadonlySet<number>, from: number): number {
   for (let step = 0; step < MAX_ORDINALS; step++) {
     const ordinal = (from + step) % MAX_ORDINALS;
@@ -101,7 +104,10 @@ export function addNode(map: ClusterMap, node: NodeDescription): ChangeResult {
   };
 }
 
-/** Coordinators and spares change no group, and nodes with the role `log` or `map` alone move no data. */
+/**
+ * Updates groups and slots for a new node list. Coordinators and spares change no group, and nodes with only the role `log` or
+ * `map` move no data.
+ */
 function rearranged(before: ClusterMap, nodes: readonly NodeDescription[]): Partial<ClusterMap> {
   const map = asAgreed(before, nodes);
   const isSame = (takesPart: (node: NodeDescription) => boolean): boolean => {
@@ -116,12 +122,12 @@ function rearranged(before: ClusterMap, nodes: readonly NodeDescription[]): Part
   return tidied({ ...changed, ...planSlots(changed, ownedRanges(wantedOwners)).changed });
 }
 
-/** All properties that a placement uses. */
+/** Serializes all node properties that a placement uses, so that they can be compared. */
 function placedText({ id, zone, weight, virtualNodes, positions }: NodeDescription): string {
   return JSON.stringify([id, zone, weight, virtualNodes, positions]);
 }
 
-/** Refuses a change that would leave the cluster without a node that stores data, or without one that answers clients. */
+/** Rejects a change that would leave the cluster without a storage node or without a coordinator. */
 function refusedAsLast(
   map: ClusterMap,
   all: readonly NodeDescription[],
@@ -189,7 +195,8 @@ export function settleGroup(map: ClusterMap, group: number, epoch: number): Chan
   const known = map.groups.find(({ id }) => id === group);
   if (known === undefined) return refused('NOT_FOUND', `there is no group ${group}`);
   const { departing, ...settled } = known;
-  // A late repeat may come when the members have changed back: the departing nodes of the present change may still vote.
+  // A delayed retry may arrive after the members have changed back. Ignore it: the departing nodes of the current change may
+  // still vote.
   if (departing === undefined || epoch !== map.epoch) return { answer: { ok: true, group: known } };
   const groups = map.groups.map((candidate) => (candidate === known ? settled : candidate));
   return { answer: { ok: true, group: settled }, changed: tidied({ ...map, groups }) };

@@ -1,8 +1,8 @@
-/** Remembers the answers to changes of the map. A node that got no answer asks again, and each change is made only once. */
+/** Remembers the responses to map changes. A node that got no response retries, and each change must be applied only once. */
 import { LIMITS } from '../base/limits.js';
 import type { MapAnswer } from './map-change.js';
 
-/** More than several nodes together may wait for (`Administration` bounds each of them). */
+/** Exceeds the number of changes that several nodes together can have pending (`Administration` limits each node). */
 const REMEMBERED_ANSWERS = 4 * LIMITS.maxBuckets;
 
 export class RememberedAnswers {

@@ -6,15 +6,15 @@
  * a group, owners of slots, n of a bucket) begins a change of replicas, or extends the one in progress. While it lasts, the old
  * and the new replicas both hold the key: a write needs its w among the old ones *and* among the new ones, a read its r of both.
  * It ends for some slots when each of their new replicas has reported that it holds everything that was acknowledged before
- * (`protocol/anti-entropy/refill.ts`). So nodes may come and go all the time, and slow slots hold up no others. Only where n
- * changes all slots end together.
+ * (`protocol/anti-entropy/refill.ts`). So nodes may come and go all the time, and slow slots hold up no others. Only a change of
+ * n ends for all slots at once.
  *
- * Why r + w > n keeps its promise. Coordinators may have different maps, and each step of a change is known to some earlier than
- * to others:
+ * Why r + w > n still guarantees overlapping quorums. Coordinators may have different maps, and each step of a change is known to
+ * some earlier than to others:
  * - before / during: both ask a quorum of the old replicas;
  * - during / after: both ask a quorum of the new replicas. Where the wanted replicas change again meanwhile, the old ones stay
  *   the same;
- * - before / after, or two steps apart: a replica that knows step `since` refuses coordinators that do not. A new replica has
+ * - before / after, or two steps apart: a replica that knows step `since` rejects coordinators that do not. A new replica has
  *   compared with n - min(r, w) + 1 old replicas that know the step, so a coordinator of an earlier step no longer finds a quorum
  *   of old ones; and everything that such a coordinator had acknowledged before came with the comparison.
  *
@@ -40,24 +40,24 @@ import { type ChangeResult, type FilledReport, refused } from './map-change.js';
 
 export const NO_REPLICA_CHANGES: ReplicaChanges = { since: 0, begun: 0, slots: [], counts: [], filled: [] };
 
-/** The region of changing slots is numbered by this plus its first slot: so the same region has the same number in all maps. */
+/** A region of changing slots has this number plus its first slot as its id, so the same region has the same id in all maps. */
 const FIRST_CHANGING_REGION = 0x10000;
 
 /** Slots with the same replicas, before a change and after it. */
 export interface ReplicaRegion {
-  /** The group's number, unless its slots change. */
+  /** The group's id, unless the replicas of these slots are changing (see `FIRST_CHANGING_REGION`). */
   readonly id: number;
   readonly group: number;
   readonly ranges: readonly (readonly [first: number, last: number])[];
   readonly members: readonly NodeId[];
-  /** The same list as `now` when nothing changes. */
+  /** The members before the change; the same list as `members` if nothing changes. */
   readonly before: readonly NodeId[];
   /** Epochs at which the change began, and at which its replicas last changed. */
   readonly begun: number;
   readonly since: number;
-  /** Nodes that have everything that they are to hold here, as of `since`. */
+  /** Nodes that have all records that they must hold in this region, as of `since`. */
   readonly filled: readonly NodeId[];
-  /** The map's entry for these slots; undefined: none, and at most n changes. */
+  /** The map's entry for these slots. Undefined if there is none: then only a bucket's n can be changing. */
   readonly change: ChangingSlots | undefined;
 }
 
@@ -71,7 +71,7 @@ export interface RegionReplicas {
 
 export class ReplicaRegions {
   readonly all: readonly ReplicaRegion[];
-  /** Index + 1 in the list of all regions; 0: none. */
+  /** For each slot, the index + 1 of its region in `all`, or 0 if it has none. */
   readonly #positions = new Uint32Array(SLOT_COUNT);
 
   constructor(all: readonly ReplicaRegion[]) {
@@ -89,10 +89,13 @@ export class ReplicaRegions {
 /** A list of slots that is still being extended. */
 type Growing<Slots> = Omit<Slots, 'ranges'> & { readonly ranges: [first: number, last: number][] };
 
-/** Maps never change, and several parts of a node ask for their regions. */
+/** Cache for `regionsOf`. Maps are immutable, and several components of a node need their regions. */
 const knownRegions = new WeakMap<ClusterMap, ReplicaRegions>();
 
-/** Every group has a region, and each of its changing parts another. All nodes with the same map have the same regions. */
+/**
+ * Returns the map's regions: one for each group, and one for each part of a group whose replicas are changing. All nodes with the
+ * same map compute the same regions.
+ */
 export function regionsOf(map: ClusterMap): ReplicaRegions {
   let regions = knownRegions.get(map);
   if (regions === undefined) {
@@ -132,7 +135,7 @@ function findRegions({ groups, slotOwners, replicas = NO_REPLICA_CHANGES }: Clus
   return [...regions.values()];
 }
 
-/** Index + 1 in the list; 0: the slot does not change. */
+/** Returns for each slot the index + 1 of its entry in `slots`, or 0 if its replicas are not changing. */
 function changingBySlot(slots: readonly ChangingSlots[]): Uint16Array {
   const positions = new Uint16Array(SLOT_COUNT);
   slots.forEach(({ ranges }, position) => {
@@ -160,8 +163,8 @@ export function areSame(some: readonly NodeId[], others: readonly NodeId[]): boo
 }
 
 /**
- * The replicas of a bucket that must have everything before the change is over. When the number of replicas does not grow, the
- * staying ones hold enough together; otherwise each of them counts.
+ * Returns the replicas of a bucket that must have all records before the change can end. If nodes are merely swapped, these are
+ * only the new ones, because the remaining ones together hold enough. Otherwise they are all replicas.
  */
 export function mustFill({ now, before, former }: RegionReplicas): readonly NodeId[] {
   if (areSame(now, before)) return [];
@@ -173,7 +176,10 @@ function eventualBuckets({ buckets }: Pick<ClusterMap, 'buckets'>): BucketDescri
   return buckets.filter(({ quorum }) => quorum !== undefined);
 }
 
-/** Nodes that still have to report, by the slots that wait for them; undefined: slots where only n changes. */
+/**
+ * The nodes that still have to report, keyed by the slots that wait for them. The key `undefined` stands for slots where only n
+ * changes.
+ */
 type Awaited = ReadonlyMap<ChangingSlots | undefined, ReadonlySet<NodeId>>;
 
 const knownAwaited = new WeakMap<ClusterMap, Awaited>();
@@ -217,8 +223,8 @@ export function slotsHandedOverBy({ replicas = NO_REPLICA_CHANGES }: ClusterMap,
 }
 
 /**
- * Nodes that held keys of this group's slots before the change in progress, the first replica first; one list for each part of
- * the slots. Requests need their quorum of these as well.
+ * Returns the nodes that held this group's slots before the change in progress, in replica order, as one list for each changing
+ * region. Requests need a quorum of these nodes as well.
  */
 export function formerReplicasIn(map: ClusterMap, group: number): (readonly NodeId[])[] {
   return regionsOf(map).all.flatMap(({ group: owner, ranges, change }) =>
@@ -226,7 +232,7 @@ export function formerReplicasIn(map: ClusterMap, group: number): (readonly Node
   );
 }
 
-/** The next map, extended by the effects of its change on the replicas of eventual buckets. */
+/** Completes a changed map by starting, extending or ending the replica change of eventual buckets that it implies. */
 export function withReplicaChanges(former: ClusterMap, changed: ClusterMap): ClusterMap {
   const next = withFollowingCounts(former, changed);
   const { replicas = NO_REPLICA_CHANGES } = next;
@@ -247,7 +253,7 @@ export function withReplicaChanges(former: ClusterMap, changed: ClusterMap): Clu
   return withoutFilled(withoutRenewed(former, stepped));
 }
 
-/** Removes slots that no longer wait for any node. Where n changes they also wait for all others. */
+/** Ends the change for slots that no longer wait for any node. If n is changing, slots also wait for all other slots. */
 function withoutFilled(map: ClusterMap): ClusterMap {
   const { slots, counts } = map.replicas ?? NO_REPLICA_CHANGES;
   const awaited = awaitedBySlots(map);
@@ -256,7 +262,7 @@ function withoutFilled(map: ClusterMap): ClusterMap {
   return waiting.length === slots.length ? map : withChanging(map, waiting);
 }
 
-/** The map when the change is over except for these slots: nodes that were only waited for may be removed. */
+/** Returns the map with the change ended for all slots except `slots`. Nodes that were kept only for the ended part are removed. */
 function withChanging(map: ClusterMap, slots: readonly ChangingSlots[]): ClusterMap {
   const before = slots.length === 0 ? NO_REPLICA_CHANGES : (map.replicas ?? NO_REPLICA_CHANGES);
   return { ...map, ...tidied({ ...map, replicas: { ...before, since: map.epoch, slots } }) };
@@ -281,7 +287,7 @@ function withHolders(
     : [...nodes, ...missing.map((node) => ({ ...node, leaving: true, ordinal: ordinals.get(node.id)! }))];
 }
 
-/** A node that has lost its disk no longer holds anything. */
+/** Removes nodes that have lost their disk from the `filled` lists, because they no longer hold anything. */
 function withoutRenewed(former: ClusterMap, next: ClusterMap): ClusterMap {
   const { replicas = NO_REPLICA_CHANGES } = next;
   if (replicas.begun === 0 || next.nodes === former.nodes) return next;
@@ -383,7 +389,7 @@ function membersByGroup(groups: readonly GroupDescription[]): Map<number, readon
   return new Map(groups.map(({ id, members }) => [id, members]));
 }
 
-/** The slots that wait for this node and for which it has everything. */
+/** Returns the slots that wait for this node and that its report covers completely. */
 function filledSlots(
   map: ClusterMap,
   id: NodeId,
@@ -401,7 +407,7 @@ function filledSlots(
   return filled;
 }
 
-/** Does the map wait for this report of a node? */
+/** Returns whether the replica change in progress is waiting for this report from the node. */
 export function isAwaited(map: ClusterMap, id: NodeId, report: FilledReport): boolean {
   return filledSlots(map, id, report).size > 0;
 }
@@ -413,7 +419,7 @@ export function replicasFilled(map: ClusterMap, id: NodeId, report: FilledReport
   if (node === undefined) return refused('NOT_FOUND', `there is no node '${id}'`);
   const answer = { ok: true, node } as const;
   const reported = filledSlots(map, id, report);
-  // The change has moved on since, or this is a late repeat.
+  // The change has moved on since the report, or this is a delayed retry.
   if (reported.size === 0) return { answer };
   const slots = replicas.slots.map((some) =>
     reported.has(some) ? { ...some, filled: [...(some.filled ?? replicas.filled), id] } : some,

@@ -2,12 +2,12 @@
  * Changes of which group owns which slots. A plan names the future owner of a slot; the map names it as the owner once it has the
  * slot.
  *
- * A movement that may have begun is never cancelled: its slot may be between two groups. When the plan changes, the slot arrives
- * first and then continues from there, as a second movement. All others are cancelled (`active-slots.ts`).
+ * A migration that may have begun is never cancelled: its slot may be between two groups. When the plan changes, the slot arrives
+ * first and then continues from there, as a second migration. All others are cancelled (`active-slots.ts`).
  *
  * Invariants:
- * - the numbers of movements grow: a slot's next movement has a greater number than all before;
- * - of the movements of one slot, the first begins at its owner, and every other one where the previous one ends.
+ * - `movement` numbers grow: a slot's next migration has a greater number than all earlier ones;
+ * - of the migrations of one slot, the first begins at its owner, and every other one where the previous one ends.
  */
 import { SLOT_COUNT } from '../base/slots.js';
 import { raft } from '../store/replication/raft.js';
@@ -30,7 +30,7 @@ function isRange({ first, last }: { readonly first: number; readonly last: numbe
   );
 }
 
-/** The movements of each slot, in order. */
+/** Returns the migrations of each slot, in order. */
 function legsOf(moves: readonly SlotMovement[]): Map<number, Leg[]> {
   const legs = new Map<number, Leg[]>();
   for (const { first, last, from, to, movement } of moves)
@@ -134,13 +134,13 @@ export function slotsMoved(
   for (const { first, last, movement } of arrived)
     for (let slot = first; slot <= last; slot++) {
       const [done, ...left] = legs.get(slot) ?? [];
-      // An old message: this movement has already been noted.
+      // The report is stale: this migration has already been recorded.
       if (done?.movement !== movement) continue;
       slotOwners[slot] = done.to;
       legs.set(slot, left);
       hasChanged = true;
     }
-  // Answers are kept for repeats, and there are many of these: so they list no movements.
+  // Responses are remembered for retries and these reports are frequent, so the response lists no migrations.
   const answer = { ok: true, moves: [] } as const;
   if (!hasChanged) return { answer };
   const planned = movesOf(legs);

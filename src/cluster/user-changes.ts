@@ -23,7 +23,7 @@ export function hasAdministrator({ users }: Partial<ClusterMap>): boolean {
   return allUsers(users).some(mayChangeUsers);
 }
 
-/** `changed.revision`: of the state on which the change is based. */
+/** Adds or replaces a user. `changed.revision` must be the user's current revision, or 0 for a new user. */
 export function setUser(map: ClusterMap, changed: UserDescription): ChangeResult {
   const { users = [] } = map;
   const user = { ...changed, revision: map.epoch + 1 };
@@ -43,7 +43,7 @@ export function setUser(map: ClusterMap, changed: UserDescription): ChangeResult
   };
 }
 
-/** Answers with one of them. Unknown names are ignored, unless all are unknown. */
+/** Removes users, and responds with one of them. Unknown names are ignored, unless all are unknown. */
 export function removeUsers({ users = [] }: ClusterMap, names: readonly string[]): ChangeResult {
   const user = users.find(({ name }) => names.includes(name));
   if (user === undefined) return refused('NOT_FOUND', `there is no user '${names.join("', '")}'`);

@@ -22,9 +22,9 @@ export const balanced: Placement = (nodes, replicas, previous) => {
 };
 
 /**
- * The number of slots that each group takes (above 0) or gives. No group takes beyond its exact share or gives below it, so no
- * slot moves without need. Vacant slots go one by one to the node with the fewest for its weight. Then the node with the most
- * gives to the one with the fewest, only until all are close enough.
+ * Returns the number of slots that each group gains (positive) or loses (negative). No group goes past its exact share in either
+ * direction, so no slot moves needlessly. Vacant slots go one by one to the node with the fewest for its weight. Then slots move
+ * from the node with the most to the one with the fewest, only until all are within the tolerance.
  */
 function changesOf(seats: readonly Seat[], owners: Uint16Array): Map<number, number> {
   const before = new Int32Array(LIMITS.maxGroupId + 1);
@@ -44,7 +44,7 @@ function changesOf(seats: readonly Seat[], owners: Uint16Array): Map<number, num
   return new Map(seats.map(({ group }, seat) => [group, counts[seat]! - before[group]!]));
 }
 
-/** The shares as whole numbers with the sum of all slots; rounded up where that avoids a move. */
+/** Rounds the shares to integers that add up to the number of slots, rounding up where that avoids a move. */
 function wholeShares(shares: readonly number[], counts: readonly number[]): number[] {
   const goals = shares.map(Math.floor);
   const missing = SLOT_COUNT - goals.reduce((sum, goal) => sum + goal, 0);
@@ -85,7 +85,7 @@ function richest(counts: readonly number[], goals: readonly number[], shares: re
   return chosen;
 }
 
-/** Are all within the tolerance of each other, or within one slot of their shares? */
+/** Returns whether all nodes are within the tolerance of each other, or within one slot of their shares. */
 function isBalanced(counts: readonly number[], shares: readonly number[]): boolean {
   let least = Number.POSITIVE_INFINITY;
   let most = 0;

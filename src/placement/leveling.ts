@@ -1,8 +1,8 @@
 /**
  * Evens out the bytes or the load of the groups by moving few slots. A pure function of the measurements.
  *
- * The busiest group gives to the idlest, as much as brings one of them to its fair share, until all are close enough. It gives a
- * few single slots with large amounts, or a run of adjacent ones: the table of slots stays short.
+ * Each step moves enough from the busiest group to the idlest to bring one of them to its fair share, until all are close enough.
+ * A step moves a few heavy single slots, or a run of adjacent ones, so that the slot table stays short.
  *
  * Invariants:
  * - nothing moves unless a group has clearly more than its share, and unless moving makes the busiest group clearly less busy;
@@ -22,9 +22,9 @@ export interface LevelingOptions {
   readonly groups: readonly LeveledGroup[];
   /** The amount (bytes or load) of each slot. */
   readonly amounts: Float64Array;
-  /** A group above its fair share by no more than this part of it gives nothing: measurements vary. */
+  /** The fraction by which a group may exceed its fair share without losing slots, because measurements vary. */
   readonly tolerance: number;
-  /** A group above its fair share by less than this amount gives nothing: moving small amounts is not worthwhile. */
+  /** A group that exceeds its fair share by less than this amount loses no slots, because moving small amounts is not worthwhile. */
   readonly leastExcess: number;
 }
 
@@ -34,17 +34,17 @@ export interface Leveling {
   readonly hotSlots: readonly number[];
 }
 
-/** Single slots that one group gives to another at a time; more would make the table of slots long. */
+/** Maximum number of single slots moved in one step; more would make the slot table long. */
 const MAX_SINGLE_SLOTS = 16;
-/** Part of the wanted amount that is sufficient. */
+/** A choice of slots is sufficient once it reaches this fraction of the wanted amount. */
 const ENOUGH = 0.9;
 /** Factor by which a choice may exceed the wanted amount: slots with equal use are never measured exactly alike. */
 const FITS = 1.05;
-/** Groups are brought this close to their shares, as a part of the tolerance: then small changes need no further moves. */
+/** Groups are brought to within this fraction of the tolerance of their shares, so that small changes need no further moves. */
 const SETTLED = 0.25;
-/** A move must lower the higher one of its two groups by this part of the tolerance. */
+/** A move must lower the busier of its two groups by this fraction of the tolerance. */
 const LEAST_GAIN = 0.1;
-/** All moves together must lower the busiest group by this part of the tolerance. */
+/** All moves together must lower the busiest group by this fraction of the tolerance. */
 const LEAST_GAIN_OF_ALL = 0.5;
 /** Each group needs only a few steps; this bound makes sure that the loop ends. */
 const MAX_STEPS_PER_GROUP = 64;
@@ -143,7 +143,10 @@ class Leveler {
     this.#add(taker, amount);
   }
 
-  /** The giver's best choice: it lowers the higher one of the two groups most, and among equals has the fewest slots. */
+  /**
+   * Chooses the slots to move from source to target: those that lower the busier of the two groups most, and on a tie the fewest
+   * slots.
+   */
   #choose(giver: number, taker: number): Choice | undefined {
     const { tolerance } = this.#options;
     const wanted = Math.min(
@@ -173,7 +176,7 @@ class Leveler {
     return best;
   }
 
-  /** The giver's slots that may move, as runs of adjacent ones. */
+  /** Returns the source group's movable slots, as runs of adjacent ones. */
   #movableRuns(giver: number): { readonly first: number; readonly last: number }[] {
     const { amounts } = this.#options;
     const runs: { first: number; last: number }[] = [];
@@ -205,7 +208,10 @@ class Leveler {
     return slots.length === 0 ? undefined : { slots, amount };
   }
 
-  /** The shortest run that has enough and fits; otherwise among the fitting ones the one with the largest amount. */
+  /**
+   * Returns the shortest run whose amount is close to `wanted`. If there is none, returns the run with the largest amount that
+   * does not overshoot.
+   */
   #adjacentSlots(
     runs: readonly { first: number; last: number }[],
     wanted: number,
@@ -246,7 +252,7 @@ class Leveler {
     return added(this.#owners[first - 1]) + added(this.#owners[last + 1]);
   }
 
-  /** The smallest choice above the wanted amount: better than none where the slots are few and large. */
+  /** Returns the smallest single slot above the wanted amount, which is better than no move when slots are few and large. */
   #smallestAbove(runs: readonly { first: number; last: number }[], wanted: number): Choice | undefined {
     const { amounts } = this.#options;
     let chosen: number | undefined;

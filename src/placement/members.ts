@@ -1,7 +1,8 @@
 /**
- * Members of the groups: the node that a group prefers, followed by others.
+ * Chooses the members of each group: its preferred leader, followed by other nodes.
  *
- * Invariant: the members of a group have as many different zones as there are zones and members.
+ * Invariant: the members of a group span as many zones as possible, which is the smaller of the number of zones and the number of
+ * members.
  */
 import type { PlacedNode } from './placement.js';
 import type { Seat } from './seats.js';
@@ -32,8 +33,9 @@ export function successors(nodes: readonly PlacedNode[], replicas: number): Plac
 }
 
 /**
- * Members with as few changes as two aims allow: different zones, and every node in as many groups as the others, as far as zones
- * permit. Without the second aim a new node would hold only its own group's data, and relieve no disk.
+ * Chooses members with as few changes as possible, subject to two goals: members are in different zones, and all nodes are in
+ * equally many groups, as far as zones permit. Without the second goal a new node would hold only its own group's data, and take
+ * no load off the other nodes' disks.
  */
 export function steadyMembers(seats: readonly Seat[], replicas: number): PlacedNode[][] {
   const nodes = seats.map(({ node }) => node);
@@ -44,7 +46,7 @@ export function steadyMembers(seats: readonly Seat[], replicas: number): PlacedN
   return new Membership(nodes, groups).complete(size, spread);
 }
 
-/** The members of each group that stay: all that still exist, except for those whose place another zone needs. */
+/** Returns the members that each group keeps: all that still exist, except those that must make way for a node of another zone. */
 function remaining(seats: readonly Seat[], size: number, spread: number): PlacedNode[][] {
   const nodes = new Map(seats.map(({ node }) => [node.id, node]));
   return seats.map(({ node, members = [node.id] }) => {
@@ -117,7 +119,10 @@ class Membership {
     for (let changed = true; changed; ) {
       changed = false;
       const byCount = [...this.#nodes.keys()].sort((left, right) => this.#compareCounts(left, right));
-      /** Members that no node of a zone can replace, as `member/zone`. Places that a change opens are found in the next round. */
+      /**
+       * Members that no node of a zone can replace, as `member/zone`. Replacements that a change makes possible are found in the
+       * next round.
+       */
       const stuck = new Set<string>();
       for (const node of byCount.toReversed())
         for (const member of byCount) {
@@ -135,7 +140,7 @@ class Membership {
     }
   }
 
-  /** The number of groups that the member has more than the node. */
+  /** Returns how many more groups `member` is in than `node`. */
   #excess(member: number, node: number): number {
     return this.#groupsOf[member]!.size - this.#groupsOf[node]!.size;
   }
@@ -163,7 +168,7 @@ class Membership {
     this.#groupsOf[node]!.add(group);
   }
 
-  /** Does the group have as many zones after the node has replaced the member? */
+  /** Returns whether the group spans at least as many zones after `node` has replaced `member`. */
   #isAsSpread(members: readonly number[], member: number, node: number): boolean {
     const [zone, other] = [this.#zones[member]!, this.#zones[node]!];
     if (zone === other) return true;

@@ -1,5 +1,5 @@
 /**
- * `midpoint` placement: the nodes are on a ring of the slots, each at the start of its range. A new node takes a place in the
+ * `midpoint` placement: the nodes are on a ring of the slots, each at the start of its range. A new node is inserted in the
  * middle of the widest range, so that it exchanges data only with its neighbours; a node that leaves gives its range to the one
  * before it. So shares are even only when the number of nodes has doubled. A first map, when there is no data to move, is even.
  *

@@ -52,14 +52,17 @@ export interface ShardMove {
   readonly to: number;
 }
 
-/** The number of the movement to the last of these numbers of groups. While they only double, it is the number of groups itself. */
+/**
+ * Returns the `movement` number of the change to the last of these group counts. As long as the count only doubles, it is the
+ * count itself.
+ */
 export function movementTo(counts: readonly number[]): number {
   return counts.reduce((movement, count) => Math.max(count, movement + 1), 0);
 }
 
 /**
- * The moves that brought a slot to its place, the latest first. `counts`: the numbers of groups that there have been in turn. The
- * first one was reached by doubling.
+ * Returns the moves that brought a slot to its current group, latest first. `counts` lists the successive numbers of groups; the
+ * first was reached by doubling.
  */
 export function shardMovesOf(slot: number, counts: readonly number[]): ShardMove[] {
   const moves: ShardMove[] = [];

@@ -28,7 +28,7 @@ export interface PlacedGroup {
   readonly members: readonly string[];
 }
 
-/** The present placement, as in a cluster map. */
+/** The current placement, as in a cluster map. */
 export interface PreviousPlacement {
   /** Includes group 0 when it comes from a map; placements skip it. */
   readonly groups: readonly PlacedGroup[];

@@ -22,7 +22,7 @@ import { groupsOf, refusal, type Seat, seatNodes } from './seats.js';
  */
 export const DEFAULT_VIRTUAL_NODES = 64;
 
-/** A position has 32 bits: the slot in the upper 14, and the place within the slot. */
+/** A position has 32 bits: the slot in the upper 14, and the offset within the slot. */
 const POSITIONS_PER_SLOT = 2 ** 18;
 export const RING_POSITIONS = SLOT_COUNT * POSITIONS_PER_SLOT;
 /** Sorts after every hashed position of the same slot. */

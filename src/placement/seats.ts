@@ -1,6 +1,6 @@
 /**
- * Seats: each node with the group that prefers it. A node that stays keeps its group's id, a new node gets the next id, and the
- * group of a node that has left is removed.
+ * Assigns seats: a seat pairs a node with the group whose preferred leader it is. A node that stays keeps its group's id, a new
+ * node gets the next id, and the group of a node that has left is removed.
  */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';

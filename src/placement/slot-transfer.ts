@@ -1,6 +1,6 @@
 /**
- * Chooses which slots change their owner, given the number that each group gives and takes. The aim is few runs, so that the slot
- * table is short: a taker first extends its own runs, then takes whole runs of givers, and cuts a run only when neither is
+ * Chooses which slots change their owner, given how many each group must gain or lose. The aim is few runs, so that the slot
+ * table is short: a target first extends its own runs, then takes whole runs from sources, and splits a run only when neither is
  * possible.
  */
 import { invariant } from '../base/errors.js';
@@ -9,14 +9,17 @@ import { SLOT_COUNT } from '../base/slots.js';
 import { type Run, runsOf } from './runs.js';
 import { VACANT } from './seats.js';
 
-/** `changes`: slots that each group takes (above 0) or gives; the takers take all vacant slots too. Changes `owners`. */
+/**
+ * Reassigns slots in `owners`, in place. `changes` is the number of slots that each group gains (positive) or loses (negative);
+ * the gains also cover all vacant slots.
+ */
 export function handOver(owners: Uint16Array, changes: ReadonlyMap<number, number>): void {
   new SlotTransfer(owners, changes).run();
 }
 
 class SlotTransfer {
   readonly #owners: Uint16Array;
-  /** Slots that each group, by its id, still has to take; below 0: to give. */
+  /** By group id, the number of slots that the group still has to gain; negative if it has to lose some. */
   readonly #open = new Int32Array(LIMITS.maxGroupId + 1);
   readonly #takers: readonly number[];
 
@@ -43,7 +46,7 @@ class SlotTransfer {
     return this.#open[group]!;
   }
 
-  /** False: the slot's owner has none left to give, or the taker has its full number. */
+  /** Moves the slot to the target group. Returns false if its owner has no more to lose, or the target has enough. */
   #give(slot: number, taker: number): boolean {
     const giver = this.#owners[slot]!;
     if (this.#openOf(giver) >= 0 || this.#openOf(taker) <= 0) return false;
@@ -53,12 +56,12 @@ class SlotTransfer {
     return true;
   }
 
-  /** The number of slots in the run that the taker can get. */
+  /** Returns how many slots of the run can move to the target group. */
   #availableOf({ length, owner }: Run, taker: number): number {
     return Math.min(length, this.#openOf(taker), -this.#openOf(owner));
   }
 
-  /** Takes the end of the run that gives the taker most slots at once. */
+  /** Splits the run from which the target group can get the most slots at once, and moves its end. */
   #cut(taker: number): void {
     let best: Run | undefined;
     let most = 0;

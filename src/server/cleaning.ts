@@ -48,7 +48,7 @@ function leftoversIn({ known, logs, peers }: CleaningParts): Leftovers | undefin
   };
 }
 
-/** Does this node lead the log of the group, and have all its slots been forgotten because others have them on disk? */
+/** Returns whether this node leads the group's log and has dropped all its slots, because other nodes have them on disk. */
 export function hasGivenAll(logs: ReplicatedLogs, group: number): boolean {
   const replica = logs.data(logNumberOf(PRIMARY, group));
   if (replica?.leading !== true) return false;

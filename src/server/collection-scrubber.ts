@@ -1,5 +1,5 @@
 /**
- * Checks the collections that the scrubber meets, and has wrong ones corrected through the log of their group.
+ * Checks the collections that the scrubber visits, and corrects inconsistent ones through the log of their group.
  *
  * Every replica checks its own copy. QUOIN.RECOUNT checks again when it is applied, so a stale or repeated finding does no harm.
  */
@@ -92,7 +92,7 @@ export class CollectionScrubber {
   }
 }
 
-/** Runs as a read of the state machine, which leaves out slots that are missing, migrating or damaged here. */
+/** Runs as a read of the state machine, which skips slots that are missing, migrating or damaged here. */
 function readMiscount(machine: GroupStateMachine, bucketId: number, key: Buffer): Miscount | undefined {
   let miscount: Miscount | undefined;
   const probe: CommandDefinition = {

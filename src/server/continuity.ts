@@ -1,25 +1,27 @@
 /**
- * Checks at the start whether this node's data directory still holds everything that the node has promised. The other nodes know
- * which promises they have seen, and report them in their hellos. A node that finds that it has less stops, and neither votes nor
- * answers.
+ * The rollback check: checks at startup whether this node's data directory still holds everything that the node has promised. The
+ * other nodes know which promises they have seen, and report them in their hellos. A node that finds that it has lost something
+ * stops, and neither votes nor serves requests.
  *
  * A restarted node asks the others before it takes part in anything (`hold`):
  *
  * | the directory is | the node continues when | because |
  * |---|---|---|
- * | the one that it last ran in | each other node has answered, or cannot be reached, or a few election time-outs have passed | only a disk that reported writes falsely can have lost something |
- * | a copy | every other node has answered, however long that takes | the copy may be old, and a node that is away may be the only one to know it |
+ * | the one that it last ran in | each other node has answered, or cannot be reached, or a few election time-outs have passed |
+ * only a disk that reported writes falsely can have lost something |
+ * | a copy | every other node has answered, however long that takes | the copy may be old, and a node that is away may be the
+ * only one to know it |
  *
  * Waiting nodes answer each other. So copies of a whole cluster that were taken while it was stopped open once all nodes are up,
  * and a copy of a cluster of one node opens at once. A node that has come back without any data counts as having answered,
  * because it knows nothing.
  *
  * If a node acknowledges writes before they are synced (`storage.sync`), a power failure of its machine can lose acknowledged
- * writes. This is no reason to end: the node is in doubt (`protocol/raft/doubt.ts`, `protocol/anti-entropy/filling.ts`), and
+ * writes. This is no reason to stop: the node is in doubt (`protocol/raft/doubt.ts`, `protocol/anti-entropy/filling.ts`), and
  * learns from the others' hellos what they hold. Terms and votes, and everything in group 0, are synced in any case, so if some
- * of these are missing the disk is another one.
+ * of these are missing the disk has been replaced.
  *
- * Invariant: while a node holds, it accepts only the hellos of its peers, and time stands still for its replicas.
+ * Invariant: while a node is held, it accepts only the hellos of its peers, and its replicas are not ticked.
  */
 import { isEphemeralId } from '../base/ephemeral-ids.js';
 import { QuoinError } from '../base/errors.js';
@@ -33,7 +35,7 @@ import { groupOfLog } from '../replication/log/log-protocol.js';
 import type { MemberId } from '../replication/log/member-ids.js';
 import { isInLine, type Starts } from './starts.js';
 
-/** How long a node waits for others that neither answer nor refuse, in election time-outs. */
+/** How long a node waits for peers that neither respond nor refuse the connection, in election timeouts. */
 const PATIENCE_ELECTION_TIMEOUTS = 2;
 
 /** The log of a member that has come back without its disk, and no longer takes part in the group. */
@@ -43,7 +45,7 @@ const NO_LOG: OtherLog = { term: 0, index: 0, isInDoubt: true };
 export interface PromisingReplica {
   readonly logNumber: number;
   status(): { readonly term: number; readonly lastIndex: number };
-  /** False: the replica has left the group, or has no state yet since it came back. */
+  /** False if the replica has left the group, or has received no state since it came back. */
   readonly hasPromised: boolean;
   readonly seenPromises: { of(member: MemberId): SeenPromise | undefined };
   /** Whether a power failure may lose entries that this replica has acknowledged. */
@@ -93,7 +95,7 @@ export class Continuity {
     return this.#hold !== undefined;
   }
 
-  /** Describes what a held node is waiting for. */
+  /** Describes what the node is waiting for during the startup check. */
   get reason(): string {
     const missing = this.#missing().join(', ');
     if (missing === '') return 'the other nodes have said what this node has promised';
@@ -102,7 +104,7 @@ export class Continuity {
       : `asking ${missing} what this node has promised`;
   }
 
-  /** Asks the other nodes of the map, at its addresses and at those of `join`, before `goOn` is called. */
+  /** Queries the other nodes of the map, at the map's addresses and at those of `join`, and calls `goOn` when the check has passed. */
   hold(map: ClusterMap, join: readonly string[], nowMs: number, goOn: () => void): void {
     const { self, electionTimeoutMs, peers } = this.#options;
     // An ephemeral node has seen no promises, and may never come back.
@@ -122,12 +124,12 @@ export class Continuity {
     this.tick(nowMs);
   }
 
-  /** Records that no node answers at this address at present. */
+  /** Records that no node is currently reachable at this address. */
   unreachable(address: string): void {
     this.#hold?.unreachable.add(address);
   }
 
-  /** Ends the hold when all expected answers have arrived. */
+  /** Ends the hold when all expected responses have arrived. */
   tick(nowMs: number): void {
     const hold = this.#hold;
     if (hold === undefined) return;
@@ -177,8 +179,9 @@ export class Continuity {
   }
 
   /**
-   * Handles the introduction of another node. `speaks`: the node takes part in the cluster. One that only asks may be an old
-   * copy, whose start must not be remembered. Returns the reason for which this node must stop, if there is one.
+   * Handles the hello of another node. `speaks` means that the sender takes part in the cluster. A sender that is only running
+   * its own check may be an old copy, whose start must not be recorded. Returns the reason why this node must stop, if there is
+   * one.
    */
   receive(hello: Hello, speaks: boolean): QuoinError | undefined {
     const { node, starts, testimony } = hello;
@@ -190,7 +193,8 @@ export class Continuity {
     if (testimony !== undefined) this.#compare(node.id, testimony);
     if (speaks && starts !== undefined && !isEphemeralId(node.id))
       this.#options.starts.see(node.id, node.incarnation, starts);
-    // A node without a map knows nothing, and earlier versions remember nothing, so neither counts as an answer.
+    // A node without a map knows nothing, and earlier versions remember nothing, so waiting for their testimony is pointless: the
+    // hello alone counts as their response.
     if (testimony !== undefined || starts === undefined || hello.map === '') hold?.answered.add(node.id);
     return undefined;
   }

@@ -1,7 +1,7 @@
 /**
  * Takes over a copy of another node's data directory, which is how shards are split by hand. The new node must not be mistaken
- * for the other one, and the copy lacks everything written since. So the directory becomes an empty one of its own, and the new
- * node gets the present slots of its shard from the other node.
+ * for the other one, and the copy lacks everything written since. So the directory is emptied and gets a new identity, and the
+ * new node fetches the current slots of its shard from the other node.
  */
 import { QuoinError } from '../base/errors.js';
 import type { Env } from '../env/env.js';

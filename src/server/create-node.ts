@@ -45,7 +45,7 @@ export async function createNode(
       try {
         if (isStoreDamage(error)) disk.replace(marker, Buffer.from(`${error.message}\n`));
       } catch (cause) {
-        // If the note cannot be written, the next start may still find the damage itself.
+        // If the marker cannot be written, the next start may still detect the damage itself.
         const reason = asError(cause).message;
         dependencies.logger.warn({ reason }, 'it cannot be noted that the disk store is damaged');
       }
@@ -79,7 +79,7 @@ async function openNode(
   const directory = configuration.node.dataDir;
   const { mirrorDir } = configuration.storage;
   const { release: ownRelease = THIS_RELEASE } = dependencies;
-  // Even the lock writes a file.
+  // Check the version first, because even taking the lock writes a file.
   for (const one of [directory, ...(mirrorDir === undefined ? [] : [mirrorDir])])
     requireReadable(dependencies.env.disk, one, ownRelease);
   dependencies.env.disk.makeDirectory(directory);

@@ -21,7 +21,7 @@ export class DamageLog implements DivergenceListener {
     return this.#known.bucketsById.get(ownerIdOf(bucketId))?.name ?? bucketId;
   }
 
-  /** A record is damaged on every replica. */
+  /** Logs that a record is damaged on every replica. */
   recordLost(bucketId: number, key: string): void {
     this.#logger.error(
       { bucket: this.#nameOf(bucketId), key },

@@ -1,4 +1,4 @@
-/** A marker file with which a node that ended because of damaged files informs its next start. */
+/** A marker file by which a node that stopped because of damaged files informs its next start. */
 import { QuoinError } from '../base/errors.js';
 
 /** Name of the file in the data directory. If it exists, the next start rebuilds the store. */

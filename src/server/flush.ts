@@ -1,8 +1,8 @@
 /**
- * FLUSHDB and FLUSHALL for eventual buckets, and for buckets of several replications. A flush of an eventual bucket is a version
- * in the cluster map: every node with the map drops all records up to this version, and a replica that was away learns it
- * together with the map. So group 0 decides a flush, and it is the only command on an eventual bucket that needs a majority of
- * the nodes that decide the map.
+ * FLUSHDB and FLUSHALL for eventual buckets, and for buckets with different kinds of replication. A flush of an eventual bucket
+ * is a version in the cluster map: every node with the map drops all records up to this version, and a replica that was away
+ * learns it together with the map. So group 0 decides a flush, and it is the only command on an eventual bucket that needs a
+ * majority of the nodes that decide the map.
  */
 import { QuoinError } from '../base/errors.js';
 import { oneOf } from '../replication/gathering.js';

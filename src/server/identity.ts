@@ -2,7 +2,7 @@
  * The owner of a data directory: the node's id and the incarnation, a random id written when the directory is created.
  * The same node with a new incarnation is one that has lost its disk, and with it its promises.
  *
- * The same file has the level of the directory, which covers all other files. So a release that cannot read them finds that out
+ * The same file records the level of the directory, which covers all other files. So a release that cannot read them finds that out
  * from this one, before it writes anything.
  */
 
@@ -31,7 +31,7 @@ export interface Identity {
 }
 
 const IDENTITY_FILE = 'node.json';
-/** Format 1 has no level. Quoin 0.1 and 0.2 refuse format 2. */
+/** Format 1 has no level. Quoin 0.1 and 0.2 reject format 2. */
 const IDENTITY_FORMAT = 2;
 
 const REMEDY = 'Undo the change, or put back node.json from any copy of this directory, however old.';
@@ -47,7 +47,7 @@ function levelIn(directory: string, { level, version }: Contents): LevelSource {
   };
 }
 
-/** The directory of a node that never came into a cluster has nothing of any level. */
+/** Returns whether the node has ever joined a cluster. If not, its directory holds no data of any level. */
 function isInCluster(disk: Disk, directory: string): boolean {
   return disk.exists(`${directory}/${FIRST_MAP_FILE}`);
 }
@@ -79,7 +79,7 @@ export function requireReadable(disk: Disk, directory: string, release: Release 
     );
 }
 
-/** The level with which a node starts in its directory. Each higher one is recorded there before it is used. */
+/** Returns the level at which a node starts in its directory. Each higher level is recorded there before it is used. */
 export function openLevel(
   disk: Disk,
   directory: string,
@@ -145,7 +145,7 @@ export function openIdentity(
   }
   const identity: Identity = { nodeId, incarnation, clusterName };
   const stored = levelIn(directory, value).level;
-  // The level of an earlier attempt to join must not get into the cluster with this node.
+  // A level left over from an earlier attempt to join must not be carried into the cluster.
   const level = isInCluster(disk, directory) ? stored : release.lowestLevel;
   if (!isSealed || format !== IDENTITY_FORMAT || level !== stored)
     disk.replace(path, encodeIdentity(identity, level, release));
@@ -159,7 +159,7 @@ export function ownerOf(disk: Disk, directory: string): string | undefined {
   return typeof nodeId === 'string' ? nodeId : undefined;
 }
 
-/** `version`: the one that has brought the directory to its level. */
+/** The stored `version` is the release that raised the directory to its level. */
 function encodeIdentity(
   { nodeId, incarnation, clusterName }: Identity,
   level: number,

@@ -1,11 +1,11 @@
 /**
- * Continues a command that iterates over keys with a cursor (SCAN) from group to group. A group's answer ends at the end of its
- * range of slots, and in a small database most ranges are empty. Without this class a client would receive many answers without
+ * Continues a command that iterates over keys with a cursor (SCAN) from group to group. A group's reply stops at the end of its
+ * range of slots, and in a small database most ranges are empty. Without this class a client would receive many replies without
  * keys.
  *
  * Invariants:
- * - one request asks at most `MAX_GROUPS` groups, and each examines at most as many keys as the client's COUNT;
- * - when a group fails, the answers of the earlier ones are not lost: the client's answer ends before that group.
+ * - one request queries at most `MAX_GROUPS` groups, and each examines at most as many keys as the client's COUNT;
+ * - when a group fails, the results of the earlier ones are not lost: the client's reply ends before that group.
  */
 import { placesOf } from '../base/key-places.js';
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';

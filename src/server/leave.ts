@@ -1,9 +1,9 @@
 /**
- * A node asks for its own removal, as `quoin cluster remove` does for another one. No operator watches, so the node chooses a
- * moment at which that is safe.
+ * A node asks for its own removal, as `quoin cluster remove` does for another one. No operator is supervising, so the node
+ * chooses a moment at which that is safe.
  *
  * Invariants:
- * - the node does not ask while its removal would leave a group without a reachable majority;
+ * - the node does not request its removal while that would leave a group without a reachable majority;
  * - the last node learns that it must stay only when the others have handed it their data, because its caller may stop it then.
  */
 import { QuoinError } from '../base/errors.js';
@@ -44,7 +44,7 @@ async function tryRemoval(parts: NodeParts): Promise<boolean> {
     if (error.code === 'NOT_FOUND') return true;
     if (error.retriable || !error.definite) return false;
     if (error.code !== 'LAST_NODE') throw error;
-    // The rejection may rest on a newer map than this node has.
+    // The rejection may be based on a newer map than this node has.
     const { newestEpoch } = peers;
     await conditions.until(() => known.epoch >= newestEpoch, LIMITS.requestTimeoutMs);
     if (areOthersLeaving(parts)) return false;
@@ -53,8 +53,8 @@ async function tryRemoval(parts: NodeParts): Promise<boolean> {
 }
 
 /**
- * Resolves when the cluster has decided the removal; the node ends with NODE_REMOVED once it holds nothing. Rejects with LAST_NODE,
- * with NOT_SUPPORTED in a static store, and with the reason of the signal.
+ * Resolves when the cluster has decided the removal; the node stops with NODE_REMOVED once it holds no data. Rejects with
+ * LAST_NODE, with NOT_SUPPORTED in a static store, and with the reason of the signal.
  */
 export async function requestRemoval(life: NodeLife, signal: AbortSignal): Promise<void> {
   const { parts } = life;
@@ -64,7 +64,7 @@ export async function requestRemoval(life: NodeLife, signal: AbortSignal): Promi
     if (life.phase === 'stopping') throw new QuoinError('SHUTTING_DOWN', 'the node is stopping');
     const map = life.phase === 'serving' ? parts.known.current : undefined;
     if (map !== undefined && keepsMajorities(parts, map) && (await tryRemoval(parts))) return;
-    // A node that has ended no longer checks its conditions.
+    // A node that has stopped or failed no longer checks its conditions.
     if (life.phase === 'starting' || life.phase === 'serving')
       await parts.conditions.until(() => signal.aborted, RETRY_MS);
   }

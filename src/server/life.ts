@@ -1,5 +1,5 @@
 /**
- * The life of a node: it recovers its state, finds its cluster, serves, and ends. `parts.ts` lists its parts.
+ * The lifecycle of a node: it recovers its state, finds its cluster, serves, and stops. `parts.ts` lists its parts.
  *
  * Phases: starting → serving → stopping, or → failed after a disk failure or a broken invariant. A failed node acknowledges
  * nothing, and `reason` contains the cause.
@@ -27,7 +27,7 @@ import type { NodeServer } from './types.js';
 export interface NodeDependencies {
   readonly env: Env;
   readonly logger: Logger;
-  /** Opens the home of the disk engines in this directory. */
+  /** Opens the store that backs the disk engines in this directory. */
   readonly openDiskStore: (directory: string) => DiskStore;
   /** Makes a new store from the readable part of a damaged one in this directory, which is not open. Resolves with a summary. */
   readonly rebuildDiskStore?: (directory: string) => Promise<object>;
@@ -35,7 +35,7 @@ export interface NodeDependencies {
   readonly removeDiskStore?: () => void;
   /** Throws when this installation does not support the engine. */
   readonly checkEngine?: (kind: EngineKind) => void;
-  /** The release as which the node runs, for clusters of several releases in one process. Default: this one. */
+  /** The release that the node runs as, for mixed-release clusters in one process. Defaults to this release. */
   readonly release?: Release | undefined;
   /** The protocols that replicate logs. Default: all. */
   readonly logProtocols?: readonly LogProtocol[] | undefined;
@@ -45,7 +45,7 @@ export interface NodeDependencies {
   readonly users?: readonly UserDescription[];
   /** Whether the data directory may be a copy of another node's, which is then taken over (`copied-directory.ts`). */
   readonly acceptsCopy?: boolean;
-  /** The places of logged commands that are not applied (`store/skipped-commands.ts`). */
+  /** The log positions of commands that are skipped instead of applied (`store/skipped-commands.ts`). */
   readonly skippedCommands?: ReadonlySet<string> | undefined;
   /** The buckets of the configuration that the caller creates when they are missing. */
   readonly createdBuckets?: readonly string[] | undefined;
@@ -60,7 +60,7 @@ export interface NodeDependencies {
   readonly beforeLoading?: (isAlone: boolean) => Promise<void>;
 }
 
-/** The nodes of a new cluster do not start at the same moment, so waiting for them is not reported earlier. */
+/** The nodes of a new cluster do not start at the same moment, so waiting for them is logged only after this delay. */
 const WAITING_REPORTED_AFTER_MS = 5000;
 
 /** Requests may wait slightly longer than the longest time-out of a quorum. */
@@ -72,11 +72,11 @@ export class NodeLife implements Ticked {
   readonly parts: NodeParts;
   readonly startedAtMs: number;
   phase: Phase = 'starting';
-  /** The cause of a failure. Undefined: the node has not failed. */
+  /** The cause of the failure, or undefined if the node has not failed. */
   failure: Error | undefined;
   /** Whether the cluster has decided that this node leaves. */
   isLeaving = false;
-  /** The map that was stored at the start, which hellos contain until it is adopted. */
+  /** The map found on disk at startup. Hellos carry it until it is adopted. */
   storedMap: ClusterMap | undefined;
   /** Functions that are called with each tick. */
   readonly tickWatchers: ((lateMs: number) => void)[] = [];
@@ -159,7 +159,7 @@ export class NodeLife implements Ticked {
     return this.#configuration.cluster.join.length === 0 ? 'none yet' : 'unknown';
   }
 
-  /** The reasons for which a serving node is not ready, or an empty list when it is. */
+  /** Returns the reasons why a serving node is not ready, or an empty list when it is. */
   obstacles(): readonly Obstacle[] {
     const { known, logs, membership, eventual } = this.parts;
     const map = known.current;
@@ -210,7 +210,7 @@ export class NodeLife implements Ticked {
     this.parts.planTick(dueMs);
   }
 
-  /** Logs the reason for which a start waits or the node is not ready, once, and again after a change. */
+  /** Logs why the startup is waiting or the node is not ready: once, and again when the reason changes. */
   #reportWaiting(): void {
     if (this.#env.clock.monotonicMs() < this.#reportWaitingAtMs) return;
     this.#reportWaitingAtMs = this.#env.clock.monotonicMs() + WAITING_REPORTED_AFTER_MS;
@@ -225,7 +225,7 @@ export class NodeLife implements Ticked {
     else this.#logger.warn({ reason }, isServing ? 'the node is not ready' : 'the node cannot serve yet');
   }
 
-  // Its map
+  // Cluster map
 
   /** Recovers a node that belongs to a cluster. It serves once the other nodes have reported what they know about it. */
   #resume({ first, newest }: StoredMaps): void {
@@ -273,7 +273,10 @@ export class NodeLife implements Ticked {
     this.parts.level.reach({ name: 'the cluster map', level: levelOf(map) });
   }
 
-  /** Ends a node whose data the others have taken over. It continues to answer until it is stopped, so that no request fails. */
+  /**
+   * Handles this node's removal from the map, after the others have taken over its data. It keeps serving until it is stopped, so
+   * that no request fails.
+   */
   #leave(map: ClusterMap): void {
     if (map.epoch <= this.parts.known.epoch || this.#hasLeft) return;
     this.#hasLeft = true;
@@ -327,7 +330,7 @@ export class NodeLife implements Ticked {
       );
   }
 
-  // Its end
+  // Shutdown
 
   async stop(): Promise<void> {
     if (this.phase === 'stopping') return;
@@ -351,7 +354,7 @@ export class NodeLife implements Ticked {
     releaseDirectory();
   }
 
-  /** Ends the node because of an error. */
+  /** Fails the node because of an error. */
   fail(error: Error): void {
     if (this.phase === 'failed' || this.phase === 'stopping') return;
     this.phase = 'failed';
@@ -366,7 +369,7 @@ export class NodeLife implements Ticked {
     this.parts.pump.stop();
     this.#pace.stop();
     this.parts.endRequests();
-    // Peers notice at once that this node is gone.
+    // Close the links, so that peers notice at once that this node is gone.
     void this.parts.peers.close();
     if (this.#opened) this.#onFailed(error);
   }

@@ -37,7 +37,7 @@ export class Links {
     this.changed();
   }
 
-  /** Only nodes with which this one regularly communicates count for the agreement on the time. */
+  /** Updates the set of nodes that agree on the cluster time. Only nodes that this one regularly communicates with count. */
   changed(): void {
     const { clock, self, peers, time } = this.#options;
     time.setMembers([self.id, ...peers.linkedIds()], clock.monotonicMs());

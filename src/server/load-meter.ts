@@ -34,7 +34,7 @@ export class LoadMeter {
     this.#reportedAtMs = nowMs;
   }
 
-  /** Spreads a digest once a second, unless it is almost the same as the last one. `lateMs` is the delay of this tick. */
+  /** Gossips a digest once a second, unless it is almost the same as the last one. `lateMs` is the delay of this tick. */
   tick(nowMs: number, lateMs: number): void {
     this.#worstLagMs = Math.max(this.#worstLagMs, lateMs);
     const elapsedMs = nowMs - this.#reportedAtMs;

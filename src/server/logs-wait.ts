@@ -33,7 +33,7 @@ export class LogsWait {
     return routes.size === 0 || (this.#held.size > 0 && this.#held.has(replication));
   }
 
-  /** `goOn` is called once the logs have started. If they cannot start, the request is refused. */
+  /** `goOn` is called once the logs have started. If they cannot start, the request is rejected. */
   hold(request: Request, goOn: () => void): void {
     const { bucket } = request;
     const held = this.#held.get(bucket.replication);

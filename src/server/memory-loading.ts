@@ -10,7 +10,7 @@ import type { Clock } from '../env/env.js';
 import { replicationOf } from '../store/replication/index.js';
 
 const TURN_MS = 50;
-/** Most nodes finish earlier, without a report. */
+/** The delay before the first progress report. Most nodes finish earlier, without one. */
 const FIRST_REPORT_MS = 1000;
 const REPORT_INTERVAL_MS = 5000;
 

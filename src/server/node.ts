@@ -147,7 +147,7 @@ export class Node implements NodeServer {
 
   wait(request: Request, route: Route = this): RunningWait | undefined {
     const { waits, level } = this.#parts;
-    // `submit` refuses these.
+    // `submit` rejects the request in these cases.
     if (this.#life.phase !== 'serving' || !this.#coordinates || levelOf(request.definition) > level.inUse) {
       this.submit(request);
       return undefined;

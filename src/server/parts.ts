@@ -1,6 +1,6 @@
 /**
  * The parts of a node, and the order in which they run. A part holds references to the parts that it uses, so it is created after
- * them. `life.ts` decides when the parts start, work and end.
+ * them. `life.ts` decides when the parts start, run and stop.
  */
 
 import type { UserDescription } from '../access/user.js';
@@ -76,7 +76,7 @@ export interface NodeResources {
   readonly log: WriteAheadLog;
   readonly mirror: Mirror | undefined;
   readonly roomWatch: RoomWatch;
-  /** Number of damaged places in the log that were repaired at the start. */
+  /** Number of damaged regions of the log that were repaired at startup. */
   readonly repairedPlaces: number;
   readonly starts: Starts;
   readonly level: NodeLevel;
@@ -88,11 +88,11 @@ export interface NodeResources {
   readonly logProtocols: readonly LogProtocol[];
 }
 
-/** A part with regular work. */
+/** A part with periodic work. */
 interface TickedPart {
   /** `lateMs` is the delay of this tick. */
   tick(nowMs: number, lateMs: number): void;
-  /** The regular work that remains while the node is idle. Default: none. */
+  /** The periodic work that continues while the node is idle. Default: none. */
   beat?(nowMs: number): void;
 }
 
@@ -138,13 +138,13 @@ export class NodeParts {
   readonly messages: PeerMessages;
   readonly #timing: LogTiming;
   readonly #heartbeats: HeartbeatPace;
-  /** The parts in the order of their turns. */
+  /** The parts, in the order in which they are ticked. */
   readonly #ticked: readonly TickedPart[];
   /** The parts among them that an idle node ticks only once a second. */
   readonly #upkeep: ReadonlySet<TickedPart>;
   /** The parts in the order in which they receive a newer map. */
   readonly #following: readonly { follow(map: ClusterMap): void }[];
-  /** Parts with requests in flight, in the order in which the requests fail when the node ends. */
+  /** Parts with requests in flight, in the order in which the requests fail when the node stops. */
   readonly #requested: readonly { stop(): void }[];
   #nextUpkeepMs = 0;
 
@@ -194,7 +194,7 @@ export class NodeParts {
     };
     this.known = new KnownMap(env.disk, this.directory);
     this.conditions = new Conditions(clock, () => life.noteActivity());
-    // The events of links concern parts that are created later, so the listener looks them up here.
+    // Link events concern parts that are created later, so the listener looks them up on this object.
     const listener = new PeerListener(this, life, { self, clusterName: cluster.name, starts, logger });
     this.peers = new PeerHub(env, self.id, self.incarnation, listener);
     this.level = level;
@@ -390,7 +390,7 @@ export class NodeParts {
   /** Returns when the next tick is needed if nothing happens before. */
   nextDueMs(isAtRest: boolean): number {
     const { heartbeatIntervalMs, leaderSilenceMs = Number.POSITIVE_INFINITY } = this.#timing;
-    // The interval of heartbeats grows only if one of them may be late without a leader being replaced.
+    // The heartbeat interval is lengthened only if one heartbeat may then be late without triggering an election.
     this.#heartbeats.isAtRest = isAtRest && 2 * REST_FACTOR * heartbeatIntervalMs <= leaderSilenceMs;
     return Math.min(
       this.#heartbeats.nextMs,
@@ -405,7 +405,7 @@ export class NodeParts {
     this.membership.planTick(dueMs);
   }
 
-  /** `lateMs` is the delay of this tick. `isResting`: nothing has happened since the previous one. */
+  /** `lateMs` is the delay of this tick. `isResting` means that nothing has happened since the previous one. */
   tick(lateMs: number, isResting: boolean): void {
     const nowMs = this.clock.monotonicMs();
     if (this.continuity.isHeld) {
@@ -426,7 +426,7 @@ export class NodeParts {
     return Math.min(this.#nextUpkeepMs, this.logs.nextDueMs(), this.scrubber.nextDueMs);
   }
 
-  /** Gives all parts a newer map, also when the node starts to serve. */
+  /** Passes a newer map to all parts. Also called when the node starts to serve. */
   follow(map: ClusterMap): void {
     for (const part of this.#following) part.follow(map);
     this.pump.schedule();

@@ -16,7 +16,7 @@ import type { NodeLife } from './life.js';
 import type { NodeParts } from './parts.js';
 import type { Starts } from './starts.js';
 
-/** Limit of impostors that are logged. */
+/** Maximum number of impostors that are logged. */
 const MOST_IMPOSTORS = 100;
 
 export interface PeerListenerOptions {
@@ -225,7 +225,7 @@ export class PeerListener implements PeerHandlers {
     }
   }
 
-  /** A damaged record or a broken invariant ends only the node, with its reason, and not the whole process. */
+  /** Fails the node with the error as its reason, so that a damaged record or a broken invariant does not crash the whole process. */
   #failUnlessUnreadable(error: unknown): void {
     // Unreadable bytes from a peer are an error of the link, not of the node.
     if (error instanceof DecodeError) throw error;

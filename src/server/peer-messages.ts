@@ -35,7 +35,7 @@ export class PeerMessages {
     else this.#receive(from, kind, body);
   }
 
-  /** The remaining kinds were already handled by the hub. */
+  /** Handles the kinds that have no registered receiver. Any other kind was already handled by the hub. */
   #receive(from: NodeId, kind: MessageKind, body: Buffer): void {
     const { leaders, room, membership, pump } = this.#parts;
     if (kind === MESSAGE.leaders) leaders.receive(from, body);

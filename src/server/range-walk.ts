@@ -1,11 +1,11 @@
 /**
- * Reads one page of a bucket's keys in order (`quoin.range`). Groups have spread keys in the order of hashes, so each of them walks
- * over all that it has, some thousands in a turn, and the page keeps the first keys of all. Of keys that live together their group
- * knows the order, and one turn is enough.
+ * Reads one page of a bucket's keys in key order (`quoin.range`). Groups store spread keys in hash order, so each group scans all
+ * its keys, some thousands per request, and the page keeps the first keys overall. For keys that live together, their group knows
+ * the key order, and one request is enough.
  *
  * Invariants:
- * - the groups keep nothing of a page between two turns;
- * - each turn is a read of its own, as recent as any other: a page does not show one moment.
+ * - the groups keep no state of a page between two requests;
+ * - each request is a separate read, as recent as any other: a page is not a point-in-time snapshot.
  */
 
 import { placesOf } from '../base/key-places.js';
@@ -51,7 +51,7 @@ export class RangeWalk implements Completion {
     this.#walkFrom(slot === undefined ? this.#query.token : firstTokenOfSlot(slot));
   }
 
-  /** True when no key of the bucket is at this token or behind it. */
+  /** Returns whether no key of the bucket has this hash (`token`) or a higher one. */
   #isBehindAll(token: number): boolean {
     const { slot } = this.#request.bucket;
     return token >= (slot === undefined ? TOKEN_END : firstTokenOfSlot(slot + 1));
@@ -79,7 +79,7 @@ export class RangeWalk implements Completion {
     }
     for (const entry of answer.entries) this.#page.add(entry);
     if (answer.next !== undefined) this.#page.endBefore(answer.next);
-    // The next turn may run on this node: other work comes first.
+    // The next request may run on this node, so yield to other work first.
     this.#host.clock.defer(() => this.#walkFrom(answer.token));
   }
 }

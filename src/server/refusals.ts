@@ -1,4 +1,4 @@
-/** Answers to requests that a node does not execute, temporarily or permanently. Refused requests have had no effect. */
+/** Error replies to requests that a node does not execute, temporarily or permanently. Rejected requests have had no effect. */
 import { isLogNode } from '../cluster/log-replicas.js';
 import type { NodeDescription } from '../cluster/map.js';
 import { ErrorReply } from '../store/reply.js';
@@ -10,7 +10,7 @@ export function unavailable({ phase, reason, failure }: NodeLife): ErrorReply {
   return ErrorReply.of('STARTING', reason);
 }
 
-/** Returns the refusal of a node `self` that stores data but is not a coordinator. It names nodes to ask instead. */
+/** Returns the error for a node `self` that stores data but is not a coordinator. It names nodes to use instead. */
 export function notCoordinator(self: NodeDescription, { parts }: NodeLife): ErrorReply {
   const others = parts.known.current?.nodes.filter(
     ({ id, roles }) => roles.includes('coordinator') && parts.peers.connected(id),

@@ -1,9 +1,9 @@
 /**
- * Reports of all nodes for one that shows the cluster: the dashboard's page and `quoin top` talk to a single node, which asks the others. Without a
- * question nothing is made or sent.
+ * Collects reports from all nodes for the one that displays the cluster: the dashboard and `quoin top` talk to a single node,
+ * which queries the others. Reports are only made and sent on request.
  *
- * The server that shows the reports also writes them: here they are JSON that only passes through, so nodes of different versions understand each other as
- * far as they can.
+ * The server that displays the reports also writes them. Here they are opaque JSON, so nodes of different versions understand
+ * each other as far as they can.
  */
 import { type Codec, decode, encode, record, rest, varint } from '../base/codec.js';
 import { QuoinError } from '../base/errors.js';
@@ -19,9 +19,9 @@ import type { Conditions } from '../replication/conditions.js';
 import type { Pump } from '../replication/pump.js';
 import type { MessageReceiver } from '../replication/runtime.js';
 
-/** A node that has not answered by then counts as silent. */
+/** A node that has not responded within this time counts as silent. */
 const ANSWERS_WITHIN_MS = 2000;
-/** A link that was closed opens within this time, and the node is asked again. */
+/** The retry interval. A closed link reopens within this time. */
 const ASK_AGAIN_MS = 500;
 
 export interface ReportsHost {
@@ -34,15 +34,15 @@ export interface ReportsHost {
   readonly pump: Pick<Pump, 'schedule'>;
 }
 
-/** `json`: what the report is about, or the report. */
+/** `json` is the subject of the report in a request, and the report in a response. */
 const message: Codec<{ readonly id: number; readonly json: Buffer }> = record({ id: varint, json: rest });
 
 export class Reports implements MessageReceiver {
   readonly messageKinds: readonly MessageKind[] = [MESSAGE.reportWanted, MESSAGE.reportGiven];
-  /** Writes this node's report. Absent: the node answers no questions. */
+  /** Writes this node's report. While it is undefined, the node does not respond to report requests. */
   write: ((about: string) => string) | undefined;
   readonly #host: ReportsHost;
-  /** The answers to each open question, by node. */
+  /** The responses to each pending request, by node. */
   readonly #open = new Map<number, Map<NodeId, string>>();
   #lastId: number;
 
@@ -51,7 +51,7 @@ export class Reports implements MessageReceiver {
     this.#lastId = deriveRequestIdBase(host.peers.boot);
   }
 
-  /** Asks all other nodes that can be reached. Resolves to the answers that come in time. Rejects with OVERLOADED. */
+  /** Queries all other reachable nodes. Resolves to the responses that arrive in time. Rejects with OVERLOADED. */
   async ask(about: string): Promise<ReadonlyMap<NodeId, string>> {
     const { clock, self, known, membership, conditions } = this.#host;
     if (this.#open.size >= LIMITS.maxReportQuestions)

@@ -1,9 +1,9 @@
 /**
  * Maps a key to its slot and group, and a bucket to its replication, sends each request to the groups that it concerns, and
- * combines the answers of several groups.
+ * merges the replies of several groups.
  *
  * A command on keys of several slots is executed key by key if its definition allows it (`split`). Each part is atomic, but the
- * whole command is not. Other commands are refused with CROSSSLOT, as in Redis Cluster.
+ * whole command is not. Other commands are rejected with CROSSSLOT, as in Redis Cluster.
  */
 import { invariant } from '../base/errors.js';
 import { placesOf } from '../base/key-places.js';
@@ -35,10 +35,10 @@ import { LogsWait } from './logs-wait.js';
 import { RangeWalk } from './range-walk.js';
 import { TICK_MS } from './tick-pace.js';
 
-/** Limit of attempts of a command on all groups, one in each tick, while it meets slots that are moving. */
+/** Maximum number of attempts, one per tick, of a command on all groups that runs into migrating slots. */
 const MOST_TRIES = 500;
 
-/** Stands for the slot of a command on all groups. */
+/** The pseudo-slot of a command that goes to all groups. */
 const ALL_SLOTS = -1;
 
 export interface RouterParts extends LargeRequestParts {
@@ -59,7 +59,7 @@ export interface RouterParts extends LargeRequestParts {
 }
 
 export class Router implements Sender {
-  /** Number of client requests since the start, including refused ones. */
+  /** Number of client requests since startup, including rejected ones. */
   reads = 0;
   writes = 0;
   readonly #parts: RouterParts;
@@ -67,7 +67,7 @@ export class Router implements Sender {
   readonly #routes: ReadonlyMap<ReplicationName, ReadonlyMap<number, Route>>;
   readonly #waits: LogsWait;
   readonly #large: LargeRequests;
-  /** The slots of each group as a tag, for these owners. */
+  /** Caches the tag of each group's slots, for this table of slot owners. */
   #tags: { readonly owners: Uint16Array; readonly ofGroups: Map<number, number> } | undefined;
 
   constructor(parts: RouterParts) {
@@ -100,7 +100,8 @@ export class Router implements Sender {
         if (slot === NO_KEYS) this.#withoutKey(request);
         else if (slot >= 0 && !this.#isSplitAlways(request)) this.#toSlot(request, slot);
         else if (definition.split !== undefined) this.#split(request, definition.split);
-        // Keys in a single slot would not help here, because commands that change several keys at once read before they write.
+        // CROSSSLOT would mislead: in an eventual bucket keys in a single slot would not help, because commands that change
+        // several keys at once read before they write.
         else if (!replicationOf(request.bucket).linearizable)
           request.completion.complete(refusalOf(definition, request.bucket));
         else this.#refuse(request, 'CROSS_SLOT', "Keys in request don't hash to the same slot");
@@ -171,7 +172,7 @@ export class Router implements Sender {
     if (!this.#large.holds(request, slot)) this.#sendToSlot(request, slot);
   }
 
-  /** Sends a request whose turn has come. */
+  /** Sends a request that `LargeRequests` has released. */
   send(request: Request, slot: number): void {
     if (slot === ALL_SLOTS) this.#sendToAll(request);
     else this.#sendToSlot(request, slot);
@@ -220,7 +221,7 @@ export class Router implements Sender {
     }
   }
 
-  /** Each key is read once, even if it is named several times, because the answers may be large and come from other nodes. */
+  /** Each key is read once, even if it is named several times, because the replies may be large and come from other nodes. */
   #splitRead(request: Request, merge: (replies: readonly Reply[]) => Reply): void {
     const { definition, args, bucket, completion } = request;
     const positions = new Map<string, number>();
@@ -259,7 +260,7 @@ export class Router implements Sender {
     return tag;
   }
 
-  /** Can keys that a command is about be in this group? */
+  /** Returns whether the group may hold keys that the command concerns. */
   #concerns({ definition, bucket, groups }: Request, group: number): boolean {
     if (groups?.has(group) === false) return false;
     return definition.isWrite || bucket.slot === undefined || this.#slotOwners?.[bucket.slot] === group;
@@ -292,7 +293,7 @@ export class Router implements Sender {
         this.#parts.clock.setTimer(TICK_MS, () => this.#sendToAll(request, tries + 1));
         return;
       }
-      // A merged answer may be null, for example that of RANDOMKEY when there are no keys.
+      // A merged reply may be null, for example that of RANDOMKEY when there are no keys.
       completion.complete(
         oneOf(definition, replies, (all) =>
           definition.merge === undefined ? all : definition.merge(all, args),

@@ -18,7 +18,7 @@ import type { RangeDigest } from '../engine/types.js';
 import type { Clock } from '../env/env.js';
 import { isMarked } from '../store/collections/stored-value.js';
 
-/** Largest fraction of the event loop's time. */
+/** Maximum fraction of the event loop's time that the scrubber uses. */
 const SHARE = 0.02;
 /** Amount that is read without a pause. */
 const PORTION_BYTES = 256 * 1024;
@@ -34,10 +34,13 @@ export interface ScrubberOptions {
   readonly engines: Pick<EngineHost, 'storedTables'>;
   /** 0: never. */
   readonly intervalMs: number;
-  /** Called when a slot of a table is damaged or does not have the expected content. `isLost`: there is no intact copy of it in memory. */
+  /**
+   * Called when a slot of a table is damaged or does not have the expected content. `isLost` means that there is no intact copy
+   * of it in memory.
+   */
   readonly onDamaged: (table: string, slot: number, error: Error, isLost: boolean) => void;
   readonly collections: {
-    /** True while it cannot take further keys. */
+    /** True while the checker cannot accept more keys. */
     readonly isBusy: boolean;
     check(bucketId: number, key: Buffer): void;
   };
@@ -51,12 +54,12 @@ export class Scrubber {
   #tables: string[] = [];
   #slot = 0;
   #token = 0;
-  /** What the present slot held when its first portion was read, and what the portions so far hold. */
+  /** The digest of the current slot when its first portion was read, and the digest of the portions read so far. */
   #expected: RangeDigest = NOTHING;
   #found: RangeDigest = NOTHING;
   /** Keys of the last portion that may have collections, and are not checked yet. */
   readonly #unchecked: { readonly bucketId: number; readonly key: Buffer }[] = [];
-  /** The stored digest of such a slot counts the key at its full length, so it cannot be compared. */
+  /** Whether the current slot has a truncated key. Its stored digest counts the key at full length, so it cannot be compared. */
   #hasTruncatedKey = false;
   scrubbedBytes = 0;
   rounds = 0;
@@ -128,7 +131,7 @@ export class Scrubber {
     this.#token = firstTokenOfSlot(this.#slot);
   }
 
-  /** Continues to read the present slot. Returns true at its end. */
+  /** Reads the next portion of the current slot. Returns true at the end of the slot. */
   #read({ engine, disk }: StoredTable, bucketId: number | undefined): boolean {
     let left = PORTION_BYTES;
     let lastToken = -1;
@@ -137,7 +140,7 @@ export class Scrubber {
       Math.max(this.#token, firstTokenOfSlot(this.#slot)),
       firstTokenOfSlot(this.#slot + 1),
       (token, key, { value }) => {
-        // Keys with the same token are read together, because the next portion starts with a token.
+        // Keys with the same hash (`token`) are read together, because the next portion resumes at a hash.
         if (left <= 0 && token !== lastToken) {
           this.#token = token;
           isWhole = false;

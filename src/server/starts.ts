@@ -1,15 +1,15 @@
 /**
- * Records the starts of a node, with which an older copy of its data directory is recognized.
+ * Records the starts of a node, so that an older copy of its data directory can be detected.
  *
  * Each start has a number, one more than the previous one, and a random id, and is durable before the node communicates. Other
  * nodes remember the newest start that they have seen of this node. A directory that does not contain that start is an older
  * copy, or the node has continued in another one.
  *
- * The file `starts.json` also remembers marks of a file that is never replaced (`log.end`), which a copy of the directory does
- * not share. A copy is allowed, but its age is still unknown (`continuity.ts`).
+ * The file `starts.json` also remembers the file system identity (`marks`) of a file that is never replaced (`log.end`), which a
+ * copy of the directory does not share. A copy is allowed, but its age is still unknown (`continuity.ts`).
  *
  * If writes are acknowledged before they are synced (`storage.sync`), a restarted machine may have lost some. So the file also
- * remembers in which mode and on which start of the machine the node ran, and that it is *in doubt* until it has caught up.
+ * remembers in which mode and in which boot of the machine the node ran, and that it is *in doubt* until it has caught up.
  */
 import { LOST_DATA_REMEDY, QuoinError } from '../base/errors.js';
 import { sealJson, unsealJson } from '../base/sealed-json.js';
@@ -24,7 +24,7 @@ const REMEMBERED_STARTS = 1024;
 
 const REMEDY = `Undo the change, or put back the newest copy of the whole directory. ${LOST_DATA_REMEDY}`;
 
-/** The newest start of another node that was seen, for one life of its disk. */
+/** The newest start seen of another node, for one incarnation of its disk. */
 interface SeenStart extends StartId {
   readonly incarnation: string;
 }
@@ -33,7 +33,7 @@ interface StoredStarts extends StartLine {
   readonly marks: readonly string[];
   readonly seen: Readonly<Record<NodeId, SeenStart>>;
   /**
-   * The start of the machine on which the node has run. Absent in files of earlier versions, which synced everything that they
+   * The boot id of the machine when the node last ran. Absent in files of earlier versions, which synced everything that they
    * acknowledged.
    */
   readonly boot?: string | undefined;
@@ -108,7 +108,7 @@ export class Starts {
     this.#store({ marks: this.#marks() });
   }
 
-  /** Whether it is still to be recorded that the node has caught up. */
+  /** Whether the node has yet to record that it has caught up. */
   get isUnsettled(): boolean {
     return this.#stored.isInDoubt === true || this.#stored.lacksRecords === true;
   }
@@ -118,7 +118,7 @@ export class Starts {
     this.#store({ lacksRecords: true });
   }
 
-  /** Records that the node holds everything again that it has acknowledged, as far as any node knows. */
+  /** Records that the node again holds everything that it has acknowledged, as far as any node knows. */
   settle(): void {
     this.#store({ isInDoubt: false, lacksRecords: false });
   }
@@ -148,7 +148,7 @@ export class Starts {
     this.#hasSeenMore = true;
   }
 
-  /** Makes the seen starts durable. Call it before each turn in which messages are sent. */
+  /** Makes the seen starts durable. Call it before each loop iteration in which messages are sent. */
   record(): void {
     if (this.#hasSeenMore) this.#store({});
   }

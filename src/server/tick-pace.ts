@@ -10,11 +10,11 @@ export const TICK_MS = 20;
 /** The longest time between two ticks of an idle node. */
 const REST_MS = 500;
 
-/** The node, as the pace sees it. */
+/** The interface of the node that `TickPace` drives. */
 export interface Ticked {
   /**
-   * `lateMs` is the delay of this tick, because the event loop was busy or the process was paused. `isResting`: nothing has
-   * happened since the previous tick.
+   * `lateMs` is the delay of this tick, because the event loop was busy or the process was paused. `isResting` means that nothing
+   * has happened since the previous tick.
    */
   tick(lateMs: number, isResting: boolean): void;
   /** Returns whether no operation is in flight that needs every tick. */

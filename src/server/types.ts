@@ -53,7 +53,7 @@ export interface NodeCounters {
   readonly evictedKeys: number;
   /** Slots that were copied again from other members of their groups, and are durable. */
   readonly slotsRepaired: number;
-  /** Slots that are still to be copied. This node answers no requests for them. */
+  /** Slots that are still to be copied. This node serves no requests for them. */
   readonly slotsMissing: number;
   /** Slots whose content differed from that of most replicas. */
   readonly slotsWrong: number;
@@ -66,7 +66,7 @@ export interface NodeCounters {
   readonly framesReceived: number;
   readonly peerBytesSent: number;
   readonly peerBytesReceived: number;
-  /** Present size of the log, which shrinks after checkpoints. */
+  /** Current size of the log, which shrinks after checkpoints. */
   readonly logBytes: number;
   readonly logWrittenBytes: number;
   readonly logSyncs: number;
@@ -75,7 +75,7 @@ export interface NodeCounters {
   readonly logTotalSyncMs: number;
   /** Number of directories to which the log is written. */
   readonly logCopies: number;
-  /** Damaged places of the log that were repaired when the node started. */
+  /** Damaged regions of the log that were repaired when the node started. */
   readonly logRepairedPlaces: number;
   readonly memoryBytes: number;
   readonly dataBytes: number;
@@ -89,11 +89,11 @@ export interface MemberStatus {
   readonly reachable: boolean;
   /** Time since the last change of the state. */
   readonly stateAgeMs: number;
-  /** The load that the member reports; undefined: none yet. */
+  /** The load that the member reports, or undefined before its first report. */
   readonly load: LoadDigest | undefined;
 }
 
-/** The room on the disk of a node's data directory. */
+/** The free space on the disk of a node's data directory. */
 export interface DiskStatus {
   /** `full`: the node accepts no writes except deletions. */
   readonly state: RoomState;
@@ -111,20 +111,20 @@ export interface NodeServer {
   readonly topology: TopologyName;
   /** Publish/subscribe over the whole cluster. */
   readonly channels: Channels;
-  /** What the scripts that run on this node learn from it. */
+  /** The information about this node that is available to scripts running on it. */
   readonly scriptNode: Pick<ScriptNode, 'info'>;
-  /** What the servers for clients count. */
+  /** The statistics that the client servers collect. */
   readonly traffic: ClientTraffic;
-  /** What all nodes report to one that shows the cluster. */
+  /** Collects reports from all nodes, for displaying the cluster. */
   readonly reports: Reports;
   /** The requests of this node's clients in the last hour. */
   readonly rates: RateHistory;
   /**
-   * Returns the present cluster map, or the one of an earlier epoch. Undefined: the cluster has not formed, or the node does not
-   * know that map.
+   * Returns the current cluster map, or the one of an earlier epoch. Returns undefined if the cluster has not formed, or the node
+   * does not know that map.
    */
   map(epoch?: number): ClusterMap | undefined;
-  /** Returns the cluster's users; undefined: it has none. A starting node uses its stored map or its configuration. */
+  /** Returns the cluster's users, or undefined if it has none. A starting node uses its stored map or its configuration. */
   users(): KnownUsers;
   self(): NodeDescription;
   /** 'starting' until the node has recovered and knows a map. 'failed' after a disk failure, when it acknowledges nothing. */
@@ -132,7 +132,7 @@ export interface NodeServer {
   disk(): DiskStatus;
   /** Whether the cluster has decided that this node leaves. Clients should then use other nodes. */
   readonly isLeaving: boolean;
-  /** Returns the node's place on a ring without a master. Undefined: there is no ring, or the node does not serve yet. */
+  /** Returns the node's position on a ring without a master, or undefined if there is no ring or the node does not serve yet. */
   ringPlace(): RingPlace | undefined;
   /**
    * Returns true when the cluster can lose another node as safely as before this one was away, and every group that requests need
@@ -144,16 +144,16 @@ export interface NodeServer {
   /** Executes a command. Never throws. */
   submit(request: Request): void;
   /**
-   * Like `submit`, but a command that can wait does so. The client's earlier writes must be answered. Returns undefined when the command
-   * does not wait. `route` takes its attempts; default: this node.
+   * Like `submit`, but lets a blocking command block. The client's earlier writes must have completed. Returns undefined when the
+   * command does not block. Its attempts are submitted to `route`, which defaults to this node.
    */
   wait(request: Request, route?: Route): RunningWait | undefined;
   /**
-   * Says that all requests of this turn of the event loop have been submitted, so that they start now and not in the next turn.
-   * This call is optional.
+   * Signals that all requests of this event loop iteration have been submitted, so that they start now rather than in the next
+   * one. This call is optional.
    */
   beginSubmitted(): void;
-  /** Lets a client server take part in the node's turns from now on. */
+  /** Registers a client server to be called in the node's loop iterations from now on. */
   invite(participant: TurnParticipant): void;
   /** Calls back with each regular wake-up of the node. `lateMs` is its delay, because the event loop was busy. */
   watchTicks(watcher: (lateMs: number) => void): void;
@@ -179,13 +179,13 @@ export interface NodeServer {
   members(): readonly MemberStatus[];
   /** Returns whether a peer is connected. For this node itself it is true. */
   peerConnected(node: NodeId): boolean;
-  /** Explains for users why a peer cannot be reached, with the result for each address. Undefined: it can be reached. */
+  /** Explains for users why a peer cannot be reached, with the result for each address. Returns undefined if it is reachable. */
   peerProblem(node: NodeId): string | undefined;
   /** Returns the digest of a slot in this node's replica (for tests and `DEBUG`). */
   digestOfSlot(slot: number): number;
   /** Returns the digest of a slot in all eventual buckets of this node. */
   eventualDigestOfSlot(slot: number): number;
-  /** Returns the slot with the most requests that this node has answered recently. Undefined: there were none. */
+  /** Returns the slot with the most requests that this node has served recently, or undefined if there were none. */
   hottestSlot(): HottestSlot | undefined;
 
   createBucket(specification: BucketSpecification): Promise<BucketDescription>;
@@ -197,7 +197,7 @@ export interface NodeServer {
   replaceNode(id: NodeId, by: NodeId, givesUp?: boolean): Promise<NodeDescription>;
   /**
    * Decides that slots move to these groups. Resolves with all planned moves. `ClusterMap.moves` shows their progress. `epoch` is
-   * that of the map for which the moves were planned. With any other map they are refused.
+   * that of the map for which the moves were planned. With any other map they are rejected.
    */
   moveSlots(owners: readonly OwnedSlots[], epoch?: number): Promise<readonly SlotMovement[]>;
   /** Plans which slots must move so that all groups have the same amount, and decides the plan unless it is a dry run. */
@@ -214,7 +214,7 @@ export interface NodeServer {
   removeUsers(names: readonly string[]): Promise<void>;
   /**
    * Returns the keys of a bucket that were written after these positions in the logs that this node leads. Without positions, it
-   * returns only the present ends of the logs. Undefined: the logs no longer go back that far.
+   * returns only the current ends of the logs. Returns undefined if the logs no longer go back that far.
    */
   keysWritten(bucket: BucketDescription, since?: LogPositions): WrittenKeys | undefined;
   /** Returns whether this node orders the writes of the key. */
@@ -225,19 +225,19 @@ export interface NodeServer {
   failover(group: number, to?: NodeId): Promise<NodeId>;
   /** Resolves when this node has no keys left that belong to other nodes (`cleaning.ts`). */
   clean(): Promise<void>;
-  /** Doubles the shards of a static store. The list starts with the present ones. Resolves when their slots start to move. */
+  /** Doubles the shards of a static store. The list starts with the existing ones. Resolves when their slots start to move. */
   reshard(shards: readonly ShardDescription[]): Promise<ClusterMap>;
   /**
-   * Watches the keys of a linearizable bucket that begin with a prefix. `after`: the text of a position from which the watch continues;
-   * undefined: from now on. `onEvents` is called when there are events to take. Throws `QuoinError`.
+   * Watches the keys of a linearizable bucket that begin with a prefix. `after` is the encoded position to resume from, or
+   * undefined to start now. `onEvents` is called when there are events to take. Throws `QuoinError`.
    */
   watch(bucket: BucketDescription, prefix: Buffer, after: string | undefined, onEvents: () => void): Watch;
-  /** Streams a backup as bytes (`backup/format.ts`). Rejects when it cannot start. Later failures are reported in its last piece. */
+  /** Streams a backup as bytes (`backup/format.ts`). Rejects when it cannot start. Later failures are reported in its last chunk. */
   backup(request: BackupRequest): AsyncGenerator<Buffer, void, undefined>;
   /** Returns the backups that this node is making. */
   backups(): readonly BackupProgress[];
   /**
-   * Waits until this node's earlier writes are on at least `replicas` followers, or the time is over. Returns the number of
+   * Waits until this node's earlier writes are on at least `replicas` followers, or the timeout expires. Returns the number of
    * followers that have them.
    */
   waitForReplicas(

@@ -22,7 +22,7 @@ import { findMiscounts } from './verify-collections.js';
 
 export interface DamagedPlace {
   readonly file: string;
-  /** Undefined: the whole file is damaged. */
+  /** Undefined if the whole file is damaged. */
   readonly offset: number | undefined;
   /** Describes the data that is affected. */
   readonly concerns: string;
@@ -31,7 +31,7 @@ export interface DamagedPlace {
 export interface StoppedNode {
   readonly disk: Disk;
   readonly directory: string;
-  /** Opens a copy of a side store, because opening a store changes it. Undefined: it cannot be opened. */
+  /** Opens a copy of a side store, because opening a store changes it. Resolves to undefined if it cannot be opened. */
   readonly openSideCopy: (directory: string, kind: SideEngine) => Promise<SideStore | undefined>;
 }
 
@@ -159,7 +159,7 @@ async function checkStores(node: StoppedNode): Promise<readonly DamagedPlace[]> 
       found.push(checkSideStore(node, kind, side));
     }
     const damage = found.flat();
-    // Damaged records would look like lost elements.
+    // Collections are checked only in an undamaged store, since damaged records would look like lost elements.
     return damage.length > 0 ? damage : checkCollections(node, sides);
   } finally {
     for (const side of sides) await side.close();

@@ -26,7 +26,7 @@ interface Counted {
   readonly type: CollectionType;
   readonly count: number;
   foundCount: number;
-  /** Members in the order of a sorted set. */
+  /** Number of members found in the ordered index of a sorted set. */
   orderedCount: number;
 }
 

@@ -25,7 +25,7 @@ export interface WrittenKeys {
   readonly positions: LogPositions;
 }
 
-/** Returns the present ends of the logs. */
+/** Returns the current ends of the logs. */
 export function positionsNow(led: readonly DataReplica[]): LogPositions {
   return new Map(
     led.map(({ logNumber, appliedIndex, groupLog }) => [

@@ -8,9 +8,10 @@ export function isTopology(word: string): word is TopologyName {
 }
 
 /**
- * Can the topology hold buckets of this replication? Replicas of eventual buckets change step by step with the cluster map, which
- * also records flushes: so there must be a way to change the map. A replicated log needs members on which all nodes agree. Where
- * only people decide the members, losing one disk of two would lose the majority for good: there each log has a primary.
+ * Returns whether the topology can hold buckets of this replication. Replicas of eventual buckets change step by step with the
+ * cluster map, which also records flushes: so there must be a way to change the map. A replicated log needs members on which all
+ * nodes agree. Where only operators decide the members, losing one disk of two would lose the majority for good: there each log has
+ * a primary.
  */
 export function holdsReplication(topology: TopologyName, replication: string): boolean {
   if (topology === 'managed') return true;

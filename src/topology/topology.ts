@@ -36,7 +36,7 @@ export interface TopologyHost {
   readonly logger: Logger;
   readonly self: NodeDescription;
   readonly directory: string;
-  /** The data directory has never been used before. */
+  /** Whether the data directory has never been used before. */
   readonly isFirstStart: boolean;
   readonly peers: PeerHub;
   readonly membership: Pick<Membership, 'missingMs'>;
@@ -59,13 +59,13 @@ export interface TopologyHost {
   readonly users: readonly UserDescription[];
   /** The leader of group 0, as far as this node knows. */
   mapLeader(): NodeId | undefined;
-  /** Does this node lead the group, and has the group given away all of its slots, which others have on disk? */
+  /** Returns whether this node leads the group, and the group has migrated away all of its slots, which others have on disk. */
   hasGivenAll(group: number): boolean;
-  /** Why the node does not serve; undefined: it does. */
+  /** Returns why the node does not serve, or undefined if it does. */
   notServing(): string | undefined;
-  /** A map from a peer, or one that was decided here; it may be older than the present one. */
+  /** Called with a map from a peer, or one that was decided here. It may be older than the current one. */
   onMap(map: ClusterMap): void;
-  /** The node must stop. */
+  /** Called when the node must stop. */
   onFailure(error: Error): void;
   readonly pump: Pick<Pump, 'schedule'>;
 }
@@ -75,15 +75,15 @@ export interface BucketAdministration {
   create(bucket: BucketSpecification): Promise<BucketDescription>;
   update(name: string, changes: BucketChanges): Promise<BucketDescription>;
   drop(name: string): Promise<void>;
-  /** Removes everything of an eventual bucket up to this version. */
+  /** Removes all records of an eventual bucket up to this version. */
   flush(name: string, version: number): Promise<BucketDescription>;
 }
 
 /** Changes of the members of the cluster. They resolve when the change is decided; `NodeDescription.leaving` shows the progress. */
 export interface NodeAdministration {
   /**
-   * The node is removed from the map when others have its data. `givesUp`: if it is down, data that only it may have is given up.
-   * This also applies to a node that is already leaving.
+   * The node is removed from the map when others have its data. With `givesUp`, if the node is down, data that only it may have
+   * is given up. This also applies to a node that is already leaving.
    */
   remove(id: NodeId, givesUp?: boolean): Promise<NodeDescription>;
   /** A spare replaces the node. */
@@ -96,7 +96,7 @@ export interface NodeAdministration {
 export interface SlotAdministration {
   /**
    * Plans that these slots move to these groups, and resolves with all planned movements; `ClusterMap.moves` shows the progress.
-   * `epoch`: of the map on which the plan is based, if it fits no other.
+   * `epoch` is given if the plan is valid only for the map of that epoch.
    */
   plan(owners: readonly OwnedSlots[], epoch?: number): Promise<readonly SlotMovement[]>;
   /** Pauses movements, or resumes them: while paused no further slot begins to move. */
@@ -110,7 +110,7 @@ export interface SlotAdministration {
  * with NOT_PERMITTED when no user would be left who may change users.
  */
 export interface UserAdministration {
-  /** `user.revision` is that of the state on which the change is based; CONDITION_FAILED: the user has changed since. */
+  /** `user.revision` is that of the state on which the change is based. Rejects with CONDITION_FAILED if the user has changed since. */
   set(user: UserDescription): Promise<UserDescription>;
   /** Removes all of them or none. */
   remove(names: readonly string[]): Promise<void>;
@@ -119,13 +119,13 @@ export interface UserAdministration {
 /** Changes of the shards of a store that a file describes. */
 export interface ShardAdministration {
   /**
-   * Doubles the number of shards, and the present ones come first; or keeps the first half of them. Slots begin to move. Resolves
-   * with the new map.
+   * Doubles the number of shards, with the existing ones first in the list, or keeps only the first half of them. Slots begin to
+   * move. Resolves with the new map.
    */
   reshard(shards: readonly ShardDescription[]): Promise<ClusterMap>;
 }
 
-/** A node's place on a ring without a master. */
+/** A node's position on a ring without a master. */
 export interface RingPlace {
   readonly predecessor: NodeId | undefined;
   /** The next nodes, the nearest first. */
@@ -139,26 +139,26 @@ export interface RingPlace {
 export interface Topology extends MessageReceiver {
   /** Configured addresses of other nodes, which this one asks before it knows a map. */
   readonly contacts: readonly string[];
-  /** The settings behind the first map, in addition to the nodes; nodes that disagree on them refuse each other. */
+  /** The settings from which the first map is computed, besides the nodes. Nodes that disagree on them reject each other. */
   readonly settings: string;
   /**
-   * Called when this node has a map: resolves with the map to continue with when the node may take part with its present
+   * Called when this node has a map: resolves with the map to continue with when the node may take part with its current
    * configuration, and rejects when it may not.
    */
   check(map: ClusterMap): Promise<ClusterMap>;
   /** Called when this node has no map: begins to look for its cluster. */
   begin(): void;
-  /** Does this node, without a map, form a new cluster? False: its cluster already exists, and has a map. */
+  /** Whether this node, without a map, forms a new cluster. False if its cluster already exists, and has a map. */
   readonly isFirst: boolean;
-  /** What a node without a map waits for, as text for people; undefined: nothing. */
+  /** Describes what a node without a map is waiting for. Returns undefined if there is nothing. */
   awaited(): string | undefined;
-  /** Handles the hello of another node. False: it does not belong to this cluster. */
+  /** Handles the hello of another node. Returns false if it does not belong to this cluster. */
   receiveHello(hello: Hello): boolean;
-  /** This node's vote on the founders of its cluster. Absent: it has not voted, or there is no vote. */
+  /** This node's vote on the founders of its cluster. Absent if it has not voted, or the topology has no such vote. */
   readonly foundingVote?: FoundingVote | undefined;
-  /** Why the cluster does not admit a node with this id; undefined: none was refused. */
+  /** Returns why the cluster does not admit a node with this id, or undefined if none was rejected. */
   entryRefusalOf(node: NodeId): EntryRefusal | undefined;
-  /** A frame of this peer has a newer epoch than this node's map. */
+  /** Called when a frame of this peer has a newer epoch than this node's map. */
   newerMapSeen(peer: NodeId): void;
   /** Tells a peer that it has left the cluster, before the links to it end. */
   dismiss(peer: NodeId): void;
@@ -170,13 +170,13 @@ export interface Topology extends MessageReceiver {
   readonly nodes: NodeAdministration;
   readonly slots: SlotAdministration;
   readonly users: UserAdministration;
-  /** Raises the level in the map. The caller has made sure that all nodes speak it. */
+  /** Raises the level in the map. The caller has made sure that all nodes support it. */
   raiseLevel(level: number): Promise<void>;
-  /** Called with each new map: chooses the nodes to which this node keeps links. Absent: all others. */
+  /** Called with each new map to choose the nodes to which this node keeps links. If absent, it keeps links to all nodes. */
   keepLinks?(): void;
-  /** This node's place on the ring, according to its neighbours. Absent: this topology has no ring. */
+  /** This node's position on the ring, according to its neighbours. Absent if this topology has no ring. */
   readonly ringPlace?: RingPlace | undefined;
-  /** Undefined: this topology has no shards. */
+  /** Undefined if this topology has no shards. */
   readonly shards?: ShardAdministration;
   tick(nowMs: number): void;
   /** Fails every change in flight. */

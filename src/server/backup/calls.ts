@@ -1,10 +1,10 @@
 /**
- * The questions that a node asks other nodes for a backup, and their answers.
+ * The requests that a node sends to other nodes for a backup, and their responses.
  *
- *   backup       id varint | question as JSON
- *   backupReply  id varint | isAnswered u8 | answer, or the reason for a refusal (UTF-8)
+ *   backup       id varint | request as JSON
+ *   backupReply  id varint | isAnswered u8 | response, or an error message (UTF-8)
  *
- * Invariant: every question ends, with an answer or after its deadline.
+ * Invariant: every request completes, with a response or at its deadline.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { asError, QuoinError } from '../../base/errors.js';
@@ -16,11 +16,11 @@ import type { BackupParts } from './index.js';
 import type { BackupSource } from './source.js';
 
 /**
- * The possible questions. `run` is a random text that identifies the backup. `group` is the number of one of the group's logs.
+ * The request types. `run` is a random string that identifies the backup. `group` is the number of one of the group's logs.
  * `pauseMs` is for logs to which all members propose (`replication/log/open-cuts.ts`).
  */
 export type Question =
-  /** Questions to the leader of a group. It holds its writes, then makes a cut and starts a copy, or forgets either. */
+  /** Requests to the leader of a group: `hold` pauses its writes, `cut` makes a cut and starts a copy, and `end` cancels both. */
   | { readonly ask: 'hold'; readonly run: string; readonly group: number; readonly forMs: number }
   | {
       readonly ask: 'cut';
@@ -39,9 +39,9 @@ export type Question =
       readonly pauseMs?: number | undefined;
     }
   | { readonly ask: 'end'; readonly run: string; readonly group: number }
-  /** Asks for the next records of a copy. */
+  /** Requests the next records of a copy. */
   | { readonly ask: 'next'; readonly run: string; readonly group: number }
-  /** Asks a replica for its records of an eventual bucket in some slots. `to` is not included. */
+  /** Requests a replica's records of an eventual bucket for a range of slots. `to` is exclusive. */
   | { readonly ask: 'slots'; readonly bucket: number; readonly from: number; readonly to: number };
 
 interface Asked {
@@ -52,10 +52,10 @@ interface Asked {
 
 export class BackupCalls {
   readonly #parts: Pick<BackupParts, 'env' | 'self' | 'peers' | 'pump'>;
-  /** Answers the questions of other nodes, and those of this node itself. */
+  /** Serves the requests of other nodes, and those of this node itself. */
   readonly #source: BackupSource;
   readonly #asked = new Map<number, Asked>();
-  /** Starts at a random number, so that an answer to an earlier process of this node cannot be mistaken for one to this process. */
+  /** Starts at a random number, so that a response to an earlier process of this node cannot be mistaken for one to this process. */
   #nextId: number;
 
   constructor(parts: Pick<BackupParts, 'env' | 'self' | 'peers' | 'pump'>, source: BackupSource) {
@@ -124,7 +124,7 @@ export class BackupCalls {
     this.#parts.pump.schedule();
   }
 
-  /** Questions to this peer may be lost, so they fail. */
+  /** Fails the pending requests to this peer, because they may have been lost. */
   peerReset(peer: NodeId): void {
     for (const { to, settle } of [...this.#asked.values()])
       if (to === peer) settle(new QuoinError('UNREACHABLE', `the link to node ${peer} has ended`));

@@ -1,9 +1,9 @@
 /**
- * The format of a backup: a mark, followed by numbered kinds of pieces, each with a checksum. `docs/formats/backup.md` describes
- * the bytes.
+ * The format of a backup: a magic string, followed by chunks, each with a type number and a checksum. `docs/formats/backup.md`
+ * describes the bytes.
  *
- * Invariant: every truncation, change, omission or reordering is detected, because each piece has a checksum, and the last one
- * contains the number of pieces and the checksum of all their checksums.
+ * Invariant: every truncation, change, omission or reordering is detected, because each chunk has a checksum, and the last one
+ * contains the number of chunks and the checksum of all their checksums.
  */
 
 import { crc32 } from 'node:zlib';
@@ -20,41 +20,41 @@ const MARK_BYTES = MARK.length + 1;
 const PIECE_HEAD_BYTES = 5;
 const CHECKSUM_BYTES = 4;
 
-/** Numbers are only ever added. */
+/** Chunk types. Numbers may be added, but never changed or reused. */
 const PIECE = { head: 1, records: 2, end: 3, failure: 4, changes: 5, moment: 6, level: 7 } as const;
 
-/** The first piece of a backup. */
+/** The header: the first chunk of a backup. */
 export interface BackupHead {
   /** A random id, which is unique for each backup. */
   readonly id: string;
   readonly cluster: string;
   readonly quoin: string;
-  /** The level of the cluster. Absent: the first. */
+  /** The level of the cluster. Absent for the first level. */
   readonly level?: number;
-  /** The moment of the state of linearizable buckets, in milliseconds since 1970. */
+  /** The point in time of the snapshot of linearizable buckets, in milliseconds since 1970. */
   readonly atMs: number;
   readonly buckets: readonly BucketDescription[];
   /** For a backup that follows the cluster, the interval of its moments. Absent in older files. */
   readonly everyMs?: number;
 }
 
-/** The level has risen while the backup was made. */
+/** Records that the cluster's level was raised during the backup. */
 type BackupLevel = Pick<BackupHead, 'quoin' | 'level'>;
 
-/** The last piece of a backup. */
+/** The last chunk of a backup. */
 export interface BackupEnd {
   readonly records: number;
-  /** Number of pieces before this one. */
+  /** Number of chunks before this one. */
   readonly pieces: number;
-  /** CRC-32 of the checksums of all earlier pieces, in their order. */
+  /** CRC-32 of the checksums of all earlier chunks, in order. */
   readonly checksum: number;
 }
 
-/** A moment of a backup that follows the cluster. 0 is the moment of its start. */
+/** A restore point ("moment") of a backup that follows the cluster. Moment 0 is the start of the backup. */
 export interface BackupMoment {
   readonly moment: number;
   readonly atMs: number;
-  /** The buckets whose policy differs from that in the first piece. Absent: there is none. */
+  /** The buckets whose policy differs from the one in the header. Absent if there are none. */
   readonly changedBuckets?: readonly BucketDescription[];
 }
 
@@ -68,20 +68,20 @@ export interface BackupRecord {
   readonly key: Buffer;
   readonly value: Buffer;
   readonly version: number;
-  /** 0: never. */
+  /** 0 if the key never expires. */
   readonly expiresAtMs: number;
   /** For a backup that follows the cluster, the moment to which the change belongs, or 0 for data that existed at the start. */
   readonly moment: number;
   readonly isRemoved: boolean;
 }
 
-/** Creates the pieces of one backup, in their order. */
+/** Encodes the chunks of one backup, in order. */
 export class BackupEncoder {
   #pieces = 0;
   #checksum = 0;
   #records = 0;
   readonly #nodeLevel: NodeLevel;
-  /** The level that the pieces so far name. */
+  /** The level that the chunks written so far declare. */
   #level = FIRST_LEVEL;
 
   constructor(nodeLevel = new NodeLevel()) {
@@ -94,7 +94,7 @@ export class BackupEncoder {
     return [MARK, Buffer.of(VERSION), ...this.#json(PIECE.head, { ...head, ...level })];
   }
 
-  /** The piece that must stand before records of a higher level; usually none. */
+  /** Returns the chunk that must precede records of a higher level, or nothing if the level has not changed. */
   #risenLevel(): Buffer[] {
     const { inUse, release } = this.#nodeLevel;
     if (inUse === this.#level) return [];
@@ -159,7 +159,7 @@ function damaged(message: string, cause?: unknown): QuoinError {
   return new QuoinError('BACKUP_DAMAGED', message, { cause });
 }
 
-/** Collects bytes until a given number has arrived. */
+/** Buffers incoming bytes until the requested number has arrived. */
 class Gathered {
   #parts: Buffer[] = [];
   lengthBytes = 0;
@@ -189,7 +189,7 @@ class Gathered {
 }
 
 /**
- * Reads a backup piece by piece. Rejects with BACKUP_DAMAGED when the data is damaged, incomplete or not a backup, with
+ * Reads a backup chunk by chunk. Rejects with BACKUP_DAMAGED when the data is damaged, incomplete or not a backup, with
  * NOT_SUPPORTED when a newer version made it, and with BACKUP_FAILED when the backup itself reports that it was not finished.
  */
 export async function* readBackup(
@@ -245,7 +245,7 @@ export async function* readBackup(
     );
 }
 
-/** Fits the largest record together with those collected before it. */
+/** Large enough for the largest record plus the records batched before it. */
 const LARGEST_PIECE_BYTES = 256 * 1024 * 1024;
 
 function checkMark(mark: Buffer, release: Release): void {

@@ -19,7 +19,7 @@ import { nextBlock } from './source.js';
 const FIRST_HOLD_MS = 50;
 const LONGEST_HOLD_MS = 1000;
 const CUT_TIMEOUT_MS = 5000;
-/** The clocks of other nodes may run faster than this one's. */
+/** The fraction of the pause that is relied on, because the clocks of other nodes may run faster than this one's. */
 const PAUSE_USED = 0.8;
 const ANSWER_TIMEOUT_MS = 15_000;
 /** How long the search for a common moment may take. */
@@ -42,14 +42,14 @@ function tagOf(slots: readonly number[]): string {
   return slots.join();
 }
 
-/** The copies can no longer be followed. */
+/** Thrown when a group's leader or slots have changed, so that the copies can no longer be followed. */
 class OtherGroups extends Error {}
 
 export class GroupCopies {
   readonly #node: CopiesParts;
   readonly #calls: BackupCalls;
   readonly #follows: boolean;
-  /** Identifies the holds and the copies. Each attempt has another value. */
+  /** Identifies the holds and the copies. Each attempt uses a new value. */
   #run = '';
   parts: readonly GroupPart[] = [];
   /** The slots of each part at the start. */
@@ -91,7 +91,7 @@ export class GroupCopies {
 
   /**
    * Finds the next moment, and resolves to its number. A failed attempt may have cut some groups, so its number is not used
-   * again. Rejects when a group has another leader or other slots.
+   * again. Rejects when a group has changed its leader or its slots.
    */
   async mark(): Promise<number> {
     await this.#until(async (holdMs) => {
@@ -162,7 +162,7 @@ export class GroupCopies {
     };
     await cut(open, holdMs);
     await cut(held, undefined);
-    // The members of these logs may already answer again.
+    // The pause may have ended, so the members of these logs may already be replying to clients again.
     if (open.length > 0 && clock.monotonicMs() - beganMs > holdMs * PAUSE_USED)
       throw new QuoinError('TIMEOUT', 'the logs of all groups were not cut in time');
     const answers = this.parts.map((part) => owned.get(part)!);
@@ -187,7 +187,7 @@ export class GroupCopies {
     return Promise.all(parts.map((part) => this.#calls.ask(part.node, question(part), timeoutMs)));
   }
 
-  /** Returns the next records of a part. An empty block means that there are none at present. */
+  /** Returns the next records of a part. An empty block means that none are available now. */
   async next(part: GroupPart): Promise<RecordBlock> {
     const question: Question = { ask: 'next', run: this.#run, group: part.group };
     const answer = await this.#calls.ask(part.node, question, ANSWER_TIMEOUT_MS);

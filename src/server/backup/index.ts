@@ -66,7 +66,7 @@ export class Backups implements MessageReceiver {
     this.#calls.receive(from, kind, body);
   }
 
-  /** Handles a link to this peer that is new or has ended. */
+  /** Called when a link to this peer is established or closed. */
   peerReset(peer: NodeId): void {
     this.#calls.peerReset(peer);
   }

@@ -1,5 +1,5 @@
 /**
- * Makes one backup, on any node: a stream of pieces (`format.ts`), as fast as the client reads them.
+ * Makes one backup, on any node: a stream of chunks (`format.ts`), as fast as the client reads them.
  *
  * Linearizable buckets come from copies that all groups have started at one moment (`group-copies.ts`). For eventual buckets,
  * each slot is read from enough replicas that every acknowledged write is among the records.
@@ -9,8 +9,9 @@
  *
  * Invariants:
  * - missing data ends the stream with a failure, never with a regular end;
- * - at most one answer for each group is requested at a time;
- * - when a moment is named, everything that belongs to it has already been sent, or is a base record that will follow.
+ * - at most one request per group is in flight;
+ * - when a moment is written to the stream, everything that belongs to it has already been sent, or is a base record that will
+ *   follow.
  */
 import { ByteWriter } from '../../base/bytes.js';
 import { asError, QuoinError } from '../../base/errors.js';
@@ -31,23 +32,23 @@ const ANSWER_TIMEOUT_MS = 15_000;
 /** How long the search for enough replicas of a slot may take. */
 const PATIENCE_MS = 30_000;
 const PAUSE_MS = 20;
-/** Interval of requests for changes. After an answer larger than `MANY_BYTES`, the next request follows at once. */
+/** Polling interval for changes. After a response larger than `MANY_BYTES`, the next request is sent at once. */
 const FOLLOW_MS = 100;
 const MANY_BYTES = 64 * 1024;
 
 export interface BackupRequest {
   /** Names of buckets; undefined: all buckets. */
   readonly buckets?: readonly string[] | undefined;
-  /** Follow the cluster, and name a moment at this interval. */
+  /** If set, the backup follows the cluster and writes a restore point (a moment) at this interval. */
   readonly everyMs?: number | undefined;
 }
 
 export interface BackupProgress {
-  /** Undefined: all buckets. */
+  /** Undefined for a backup of all buckets. */
   readonly buckets: readonly string[] | undefined;
   /** The fraction that has been read, from 0 to 1. */
   readonly doneShare: number;
-  /** True: it goes on with all changes, without an end. */
+  /** Whether the backup keeps streaming changes indefinitely. */
   readonly isFollowing: boolean;
 }
 
@@ -71,10 +72,10 @@ export class BackupRun {
   readonly #request: BackupRequest;
   readonly #encoder: BackupEncoder;
   readonly #copies: GroupCopies;
-  /** Number of slots in all buckets that have been read, and of those that have to be. */
+  /** Number of slots read so far, summed over all buckets, and the total number to read. */
   #done = 0;
   #total = 0;
-  /** Number of slots of linearizable buckets among the read ones. */
+  /** The part of `#total` that belongs to linearizable buckets. */
   #copied = 0;
 
   constructor(parts: BackupParts, calls: BackupCalls, request: BackupRequest) {
@@ -99,7 +100,7 @@ export class BackupRun {
     return this.#request.everyMs !== undefined;
   }
 
-  /** Failures before the first piece reject. Later, the stream ends with a piece that contains the reason. */
+  /** A failure before the first chunk rejects. A later failure ends the stream with a chunk that contains the reason. */
   async *stream(): AsyncGenerator<Buffer, void, undefined> {
     const map = this.#parts.known.current;
     if (map === undefined) throw new QuoinError('STARTING', 'the node does not know its cluster yet');
@@ -142,11 +143,11 @@ export class BackupRun {
     const copies = this.#copies;
     const next = (part: GroupPart): Promise<RecordBlock> => {
       const block = copies.next(part);
-      // The client may stop reading before this answer is awaited.
+      // The client may stop reading before this response is awaited.
       block.catch(() => undefined);
       return block;
     };
-    // The next answer of each group is already requested while the last one is written.
+    // Each group's next block is requested while the previous one is being written.
     const asked = new Map(copies.parts.map((part) => [part, next(part)]));
     while (asked.size > 0) {
       for (const [part, answer] of asked) {
@@ -179,7 +180,7 @@ export class BackupRun {
     const buckets = this.#linearizableIds();
     yield* this.#encoder.moment({ moment: 0, atMs: firstAtMs });
     let nextMs = env.clock.monotonicMs();
-    /** A moment that was found but not named yet, because some of its changes still have to be read. */
+    /** A moment that was found but not yet written, because some of its changes still have to be read. */
     let found: number | undefined;
     for (;;) {
       if (found === undefined && env.clock.monotonicMs() >= nextMs) {
@@ -235,7 +236,7 @@ export class BackupRun {
         if (this.#follows) writer.u8(FOLLOWED.base);
         writeRecord(writer, bucket.id, record.key, record);
         count++;
-        // A slot may be of any size, but readers of backups keep one piece in memory.
+        // A slot may be of any size, but a reader of the backup holds a whole chunk in memory.
         if (writer.lengthBytes < MANY_BYTES) continue;
         yield* this.#block({ moment: 0, records: count, bytes: writer.take() });
         count = 0;

@@ -5,7 +5,7 @@
  * Reading records blocks the event loop, which clients need too. While there are clients, a node spends only a small fraction of
  * its time on it.
  *
- * Invariant: a copy without further questions is forgotten, and then has no cost.
+ * Invariant: a copy that gets no further requests is discarded, and then costs nothing.
  */
 import { type Codec, encode, record, rest, varint } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
@@ -17,11 +17,11 @@ import type { Question } from './calls.js';
 import type { BackupParts } from './index.js';
 
 const FORGOTTEN_AFTER_MS = 60_000;
-/** Limit of copies at a time on one node, because each slows down writes. */
+/** Maximum number of concurrent copies on one node, because each slows down writes. */
 const MAX_COPIES = 64;
 /** After each read there is a pause for clients, which is longer than the read by this factor. */
 const LEFT_TO_OTHERS = 25;
-/** With more requests per second, clients would notice reads without pauses. */
+/** Above this request rate, clients would notice backup reads that are not throttled. */
 const BUSY_REQUESTS_PER_SECOND = 50;
 
 interface Taken {
@@ -43,7 +43,7 @@ export const nextBlock: Codec<NextBlock> = record({
   bytes: rest,
 });
 
-/** There are no more records at present. */
+/** Means that no records are available now. */
 const NO_BLOCK: RecordBlock = { moment: 0, records: 0, bytes: Buffer.alloc(0) };
 
 export class BackupSource {
@@ -121,7 +121,7 @@ export class BackupSource {
     });
   }
 
-  /** Makes another cut. The answer contains the slots that the group owns now. */
+  /** Makes another cut. The response contains the slots that the group owns now. */
   #mark({ run, group, moment, pauseMs }: Extract<Question, { ask: 'mark' }>): Promise<Buffer> {
     const replica = this.#replica(group);
     return new Promise((resolve, reject) => {
@@ -166,7 +166,7 @@ export class BackupSource {
     return encode(nextBlock, { slotsLeft, takenMoment: Math.max(0, takenMoment), ...(block ?? NO_BLOCK) });
   }
 
-  /** Reads, and answers after a pause that leaves enough time for clients. */
+  /** Reads, then delays the response to leave enough time for clients. */
   async #paced(read: () => Buffer): Promise<Buffer> {
     const { clock } = this.#parts.env;
     const startMs = clock.monotonicMs();

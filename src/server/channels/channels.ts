@@ -1,14 +1,15 @@
 /**
- * Publish/subscribe over the whole cluster. A message goes to every node that can be reached, and each gives it to its own subscribers: so
- * nodes need not know each other's subscriptions, and a subscription holds from its reply on, at whatever node the message is published.
+ * Cluster-wide publish/subscribe. A message goes to every reachable node, and each delivers it to its own subscribers. So nodes
+ * need not know each other's subscriptions, and a subscription is in effect from its reply on, whichever node the message is
+ * published on.
  *
- * A message, and each question about subscriptions, is answered by the other nodes. So PUBLISH returns the receivers of the whole cluster,
- * and a client that waits for its replies is slowed down when a node cannot keep up.
+ * The other nodes respond to each message and to each query about subscriptions. So PUBLISH counts the receivers in the whole
+ * cluster, and a client that waits for its replies gets backpressure when a node cannot keep up.
  *
  * Invariants:
- * - messages of one publisher reach each subscriber in their order, and at most once;
- * - no answer is awaited for longer than `ANSWER_WITHIN_MS`, nor from a node that has failed to answer since it last did;
- * - questions without an answer are bounded, and so are messages that wait for a slow node.
+ * - the messages of one publisher reach each subscriber in order, and at most once;
+ * - no response is awaited for longer than `ANSWER_WITHIN_MS`, nor from a node that has timed out and been silent since;
+ * - the number of pending requests is bounded, and so are the messages queued for a slow node.
  */
 import { decode, encode } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
@@ -28,7 +29,7 @@ import { MapBarrier, type MapBarrierHost } from './map-barrier.js';
 import { type ChannelAnswer, type ChannelQuestion, channelAnswer, numberedQuestion } from './messages.js';
 import { type ChannelMessage, type SubscriptionKind, Subscriptions } from './subscriptions.js';
 
-/** Longer than a busy node is silent. */
+/** The response timeout. It is longer than a busy node stays silent. */
 const ANSWER_WITHIN_MS = 2000;
 /** Approximate memory of a held message besides its bytes. */
 const HELD_MESSAGE_BYTES = 512;
@@ -43,7 +44,7 @@ export interface ChannelsHost extends KeyspaceEventsHost {
   readonly pump: Pick<Pump, 'schedule'>;
 }
 
-/** A question that other nodes have not all answered. */
+/** A request that still awaits responses from other nodes. */
 interface OpenQuestion {
   readonly deadlineMs: number;
   readonly silent: Set<NodeId>;
@@ -56,16 +57,16 @@ export class Channels implements MessageReceiver {
   /** The subscriptions of this node's clients. */
   readonly subscriptions = new Subscriptions();
   readonly events: KeyspaceEvents;
-  /** Messages pass it, and so do the results of blocked commands and watches. */
+  /** Messages must pass this barrier, as must the results of blocked commands and watches. */
   readonly mapBarrier: MapBarrier;
   readonly #host: ChannelsHost;
-  /** By id, the oldest first. */
+  /** Pending requests by id, oldest first. */
   readonly #open = new Map<number, OpenQuestion>();
   #lastId: number;
   /** Bytes of the messages that wait at the barrier. */
   #heldBytes = 0;
   #deadline: Timer | undefined;
-  /** Nodes that have not answered in time, and nothing since. */
+  /** Nodes that have missed a response deadline and have sent nothing since. */
   readonly #late = new Set<NodeId>();
 
   constructor(host: ChannelsHost) {
@@ -85,7 +86,7 @@ export class Channels implements MessageReceiver {
     return receivers;
   }
 
-  /** Gives a message to this node's subscribers, and returns their number. */
+  /** Delivers a message to this node's subscribers, and returns their number. */
   #deliver(message: ChannelMessage): number | Promise<number> {
     const held = this.mapBarrier.wait();
     if (held === undefined) return this.subscriptions.deliver(message);
@@ -152,7 +153,7 @@ export class Channels implements MessageReceiver {
     this.#host.pump.schedule();
   }
 
-  /** Tells a node that may have started again which events were chosen. */
+  /** Sends the keyspace event setting to a node that may have restarted. */
   peerUp(node: NodeId): void {
     const { setting } = this.events;
     if (setting.chosenAtMs === 0) return;
@@ -163,18 +164,18 @@ export class Channels implements MessageReceiver {
     );
   }
 
-  /** The map may have other buckets and users. */
+  /** Called when the map changes, since its buckets and users may differ. */
   follow(): void {
     this.mapBarrier.follow();
     void this.events.followAll();
   }
 
-  /** The link to this node has ended, and answers with it. */
+  /** Stops waiting for responses from a node whose link has closed. */
   peerDown(node: NodeId): void {
     for (const [id, question] of this.#open) this.#settle(id, question, node);
   }
 
-  /** Answers all open questions with what is known. */
+  /** Completes all pending requests with the responses received so far. */
   stop(): void {
     this.events.stop();
     this.mapBarrier.abandon();
@@ -192,7 +193,7 @@ export class Channels implements MessageReceiver {
     }
   }
 
-  /** Asks all other nodes, before it returns. Resolves to the answers that come in time. Throws OVERLOADED. */
+  /** Sends the request to all other nodes before it returns. Resolves to the responses that arrive in time. Throws OVERLOADED. */
   #ask(question: ChannelQuestion): Promise<readonly ChannelAnswer[]> {
     const { self, known, membership, clock, pump } = this.#host;
     const others = (known.current?.nodes ?? []).filter(({ id }) => id !== self && membership.reachable(id));
@@ -216,7 +217,7 @@ export class Channels implements MessageReceiver {
     });
   }
 
-  /** False: it cannot be sent, or the node is too slow for it. */
+  /** Returns false if the message cannot be sent, or too much is already queued for the node. */
   #send(to: NodeId, kind: MessageKind, body: Buffer): boolean {
     const { peers } = this.#host;
     if (peers.queuedBytes(to) > LIMITS.maxPeerChannelBytes) return false;
@@ -231,7 +232,7 @@ export class Channels implements MessageReceiver {
     this.#settle(answer.id, question, from);
   }
 
-  /** This node has answered, or will not. */
+  /** Stops waiting for a node that has responded, or never will. */
   #settle(id: number, question: OpenQuestion, node: NodeId): void {
     if (question.silent.delete(node) && question.silent.size === 0) this.#close(id, question);
   }

@@ -5,7 +5,7 @@ import type { Change } from '../../store/feed/change-history.js';
 import { findNotedEvents } from '../../store/noted-events.js';
 import { commandById } from '../../store/registry.js';
 
-/** In the order in which `CONFIG GET` shows them. `A` stands for all. */
+/** The event classes, in the order in which `CONFIG GET` shows them. `A` stands for all. */
 const CLASSES = 'g$lshzxetd';
 const ACCEPTED = /^[AKEg$lshzxetd]*$/;
 
@@ -17,11 +17,11 @@ export interface KeyEvent {
 
 /** Which events are published, and in which channels. */
 export class EventChoice {
-  /** As `CONFIG GET` shows it. */
+  /** The setting as `CONFIG GET` shows it. */
   readonly text: string;
-  /** In `__keyspace@0__:key`, with the name of the event. */
+  /** Whether to publish the event name to `__keyspace@0__:key`. */
   readonly byKey: boolean;
-  /** In `__keyevent@0__:event`, with the key. */
+  /** Whether to publish the key to `__keyevent@0__:event`. */
   readonly byEvent: boolean;
   readonly #classes: string;
 
@@ -34,7 +34,7 @@ export class EventChoice {
     this.text = `${this.#classes === CLASSES ? 'A' : this.#classes}${channels}`;
   }
 
-  /** Undefined: there is no such class, or its events are not known here (`m`: a read found no key, `n`: a key is new). */
+  /** Returns undefined for an unknown class, or an unsupported one (`m`: key miss, `n`: new key). */
   static parse(letters: string): EventChoice | undefined {
     return ACCEPTED.test(letters) ? new EventChoice(letters) : undefined;
   }
@@ -64,12 +64,15 @@ const HEXPIRE: KeyEvent = { name: 'hexpire', class: 'h' };
 
 const LPUSH: KeyEvent = { name: 'lpush', class: 'l' };
 
-/** For commands whose event has their name. */
+/** Builds entries for commands whose event has the same name as the command. */
 function ownEvent(letter: string): (command: string) => readonly [string, KeyEvent] {
   return (command) => [command, { name: command, class: letter }];
 }
 
-/** What commands do to a key that is there afterwards. All others of strings `set` it. Events that the command has noted take precedence. */
+/**
+ * The event of each command for a key that still exists afterwards. All other string commands emit `set`. Events that the command
+ * has recorded itself take precedence.
+ */
 const BY_COMMAND: ReadonlyMap<string, KeyEvent> = new Map<string, KeyEvent>([
   ['append', { name: 'append', class: '$' }],
   ['bitfield', { name: 'setbit', class: '$' }],
@@ -90,7 +93,7 @@ const BY_COMMAND: ReadonlyMap<string, KeyEvent> = new Map<string, KeyEvent>([
   ['setrange', { name: 'setrange', class: '$' }],
   ['restore', { name: 'restore', class: 'g' }],
   ...['pfadd', 'pfmerge'].map((command) => [command, { name: 'pfadd', class: '$' }] as const),
-  // The only change that it makes as a put or delete is the removal of a field.
+  // The only change that `quoin.expire` reports as a put or delete is the removal of an expired field.
   ['quoin.expire', { name: 'hexpired', class: 'h' }],
   ['hgetdel', { name: 'hdel', class: 'h' }],
   ...['hset', 'hmset', 'hsetnx', 'hsetex'].map((command) => [command, HSET] as const),

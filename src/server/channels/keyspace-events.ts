@@ -22,7 +22,7 @@ import { EventChoice, eventsOf } from './key-events.js';
 import type { MapBarrier } from './map-barrier.js';
 import type { SubscriptionKind, Subscriptions } from './subscriptions.js';
 
-/** A subscriber does not wait for longer than this for groups that do not answer. */
+/** The longest time that a new subscriber waits for unresponsive groups. */
 const BEGIN_WITHIN_MS = 2000;
 /** Buckets whose last subscriber has gone are followed for this long. */
 const TIDY_EVERY_MS = 10_000;
@@ -46,7 +46,7 @@ function channelsOf({ id }: BucketDescription): { readonly byKey: string; readon
   return { byKey: `__keyspace@${id}__:`, byEvent: `__keyevent@${id}__:` };
 }
 
-/** Could the subscription get messages of channels that begin with this? */
+/** Returns whether the subscription could match a channel with this prefix. */
 function mayHear(kind: SubscriptionKind, name: Buffer, beginning: string): boolean {
   const text = name.toString('latin1');
   if (kind === 'channel') return text.startsWith(beginning);
@@ -71,7 +71,7 @@ class FollowedBucket {
   readonly #watch: Watch;
   #begin: () => void = () => {};
   #position = NO_POSITION;
-  /** Up to here changes were read before the feed began again. */
+  /** The position up to which changes had been read before the feed was reset. */
   #missedSince = NO_POSITION;
 
   /** `after` is the text of a position. Without it, changes from now on are read. */
@@ -117,7 +117,7 @@ class FollowedBucket {
     this.#begin();
   }
 
-  /** Is it a change, and not a record of the present state that was there before? */
+  /** Returns whether this is a new change, rather than a snapshot record that existed before the reset. */
   #isNews({ commandId, token, version }: Change): boolean {
     if (commandId !== 0) return true;
     const group = this.#events.host.known.current?.slotOwners[slotOfToken(token)] ?? 0;
@@ -147,7 +147,7 @@ export class KeyspaceEvents {
     return { kinds: this.#choice.text, chosenAtMs: this.#chosenAtMs };
   }
 
-  /** Resolves when subscribers get the events that were chosen. An earlier choice than the present one is ignored. */
+  /** Applies a setting, and resolves when subscribers receive the chosen events. A setting older than the current one is ignored. */
   async adopt({ kinds, chosenAtMs }: EventSetting): Promise<void> {
     const choice = EventChoice.parse(kinds);
     const isLater =
@@ -163,14 +163,14 @@ export class KeyspaceEvents {
     const begun = (['channel', 'pattern'] as const).flatMap(
       (kind) => this.follow(kind, this.#subscriptions.names(kind)) ?? [],
     );
-    // A later subscriber of a bucket that has logs by now must not get its past.
+    // Once a bucket has logs, a later subscriber must not receive its past events.
     const map = this.host.known.current;
     for (const { id, replication } of map?.buckets ?? [])
       if (keepsLogsFor(map!, replication)) this.#unused.delete(id);
     await Promise.all(begun);
   }
 
-  /** Resolves when such subscribers get all events from then on; undefined: they do already. Throws OVERLOADED. */
+  /** Resolves once these subscriptions receive all further events. Returns undefined if they already do. Throws OVERLOADED. */
   follow(kind: SubscriptionKind, names: readonly Buffer[]): Promise<void> | undefined {
     const map = this.host.known.current;
     if (this.#choice.isNone || map === undefined) return undefined;
@@ -216,7 +216,7 @@ export class KeyspaceEvents {
     });
   }
 
-  /** Leaves buckets that have no subscribers any more. */
+  /** Stops following buckets that no longer have subscribers. */
   #tidy(): void {
     this.#tidying = undefined;
     const channels = this.#subscriptions.names('channel');
@@ -234,7 +234,7 @@ export class KeyspaceEvents {
     if (this.#buckets.size > 0) this.#tidying = this.host.clock.setTimer(TIDY_EVERY_MS, () => this.#tidy());
   }
 
-  /** Gives the events of a change to subscribers. */
+  /** Delivers the events of a change to subscribers. */
   tell(bucket: BucketDescription, change: Change): void {
     const choice = this.#choice;
     const channels = channelsOf(bucket);

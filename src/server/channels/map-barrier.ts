@@ -1,15 +1,16 @@
 /**
- * Holds back what waiting clients get while this node knows that its cluster map is outdated.
+ * Delays deliveries to waiting clients while this node knows that its cluster map is outdated.
  *
- * A change of users is answered without waiting long for a node that is paused or slow. That node may then see a later message or write
- * before it has the map with the change. The frame that carries them names its sender's epoch, so the node can tell, and fetches the map.
+ * A change of users is acknowledged without waiting long for a node that is paused or slow. That node may then see a later
+ * message or write before it has the map with the change. The frame that carries them names its sender's epoch, so the node can
+ * tell, and fetches the map.
  *
  * Invariant: callers continue in the order in which they called `wait`.
  */
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { Clock, Timer } from '../../env/env.js';
 
-/** A map that does not come in this time may never come: the peer may be gone, or in a ring that has split. */
+/** A map that does not arrive in this time may never arrive: the peer may be gone, or in a ring that has split. */
 const MAX_WAIT_MS = 5000;
 
 export interface MapBarrierHost {
@@ -31,7 +32,7 @@ export class MapBarrier {
     this.#host = host;
   }
 
-  /** Resolves when this node has the newest map that a peer has shown. Returns undefined when there is nothing to wait for. */
+  /** Resolves when this node has the newest map that a peer has announced. Returns undefined when there is nothing to wait for. */
   wait(): Promise<void> | undefined {
     if (this.#pending !== undefined || !this.#isOutdated()) return this.#pending;
     this.#timer = this.#host.clock.setTimer(MAX_WAIT_MS, () => this.abandon());
@@ -50,7 +51,7 @@ export class MapBarrier {
     this.#resolve();
   }
 
-  /** Stops waiting for the maps that peers have shown so far. */
+  /** Stops waiting for the maps that peers have announced so far. */
   abandon(): void {
     this.#abandonedEpoch = this.#host.peers.newestEpoch ?? 0;
     this.follow();

@@ -1,4 +1,4 @@
-/** What nodes say to each other about channels. `docs/formats/peer.md` has the frame around it. */
+/** The pub/sub messages between nodes. `docs/formats/peer.md` describes the enclosing frame. */
 import {
   buffer,
   type Codec,
@@ -17,13 +17,13 @@ import type { EventSetting } from './keyspace-events.js';
 import { type ChannelMessage, SUBSCRIPTION_KINDS, type SubscriptionKind } from './subscriptions.js';
 
 export type ChannelQuestion =
-  /** A message for the subscribers of the receiver, which answers with their number. */
+  /** A message for the subscribers on the receiving node, which responds with their number. */
   | ({ readonly ask: 'deliver' } & ChannelMessage)
-  /** How many subscribers have these channels? */
+  /** Requests the subscriber counts of these channels. */
   | { readonly ask: 'counts'; readonly of: SubscriptionKind; readonly names: readonly Buffer[] }
-  /** Which channels or patterns have subscribers? */
+  /** Requests the channels or patterns that have subscribers. */
   | { readonly ask: 'names'; readonly of: SubscriptionKind }
-  /** Which keyspace events are published. The answer comes when the receiver's subscribers get them. */
+  /** Sets which keyspace events are published. The receiver responds once its subscribers get them. */
   | ({ readonly ask: 'events' } & EventSetting);
 
 export interface ChannelAnswer {
@@ -45,7 +45,7 @@ const question: Codec<ChannelQuestion> = variants('ask', {
   events: [4, { kinds: text, chosenAtMs: varint }],
 });
 
-/** `id`: comes back with the answer; 0: no answer is awaited. */
+/** `id` is echoed in the response. It is 0 if no response is awaited. */
 export const numberedQuestion: Codec<{ readonly id: number; readonly question: ChannelQuestion }> = record({
   id: varint,
   question,

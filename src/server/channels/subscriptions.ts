@@ -1,20 +1,20 @@
 /**
- * The subscriptions of one node's clients: to channels, to patterns of channels, and to sharded channels, whose names are apart from the
- * others.
+ * The subscriptions of one node's clients: to channels, to patterns of channels, and to sharded channels, which have a separate
+ * namespace.
  *
- * Invariant: what the subscriptions take in memory is bounded (`LIMITS.maxSubscriptionBytes`).
+ * Invariant: the memory used by subscriptions is bounded (`LIMITS.maxSubscriptionBytes`).
  */
 import { LIMITS } from '../../base/limits.js';
 import { GlobPattern } from '../../store/glob.js';
 
-/** In the order of their numbers between nodes. */
+/** The index of each kind is its number in messages between nodes. */
 export const SUBSCRIPTION_KINDS = ['channel', 'pattern', 'shard'] as const;
 export type SubscriptionKind = (typeof SUBSCRIPTION_KINDS)[number];
 
 export interface ChannelMessage {
   readonly channel: Buffer;
   readonly payload: Buffer;
-  /** SPUBLISH sent it: it is for the subscribers of sharded channels alone. */
+  /** Whether SPUBLISH sent the message. If so, only subscribers of sharded channels receive it. */
   readonly isSharded: boolean;
 }
 
@@ -26,7 +26,7 @@ export interface ChangedKey {
 }
 
 export interface Subscriber {
-  /** `pattern`: the one that the subscription is to; undefined: it is to the channel itself. */
+  /** `pattern` is the subscribed pattern that matched, or undefined for a subscription to the channel itself. */
   receive(message: ChannelMessage, pattern: Buffer | undefined, changed?: ChangedKey): void;
 }
 
@@ -51,7 +51,7 @@ export class Subscriptions {
   };
   #sizeBytes = 0;
 
-  /** Can a client be subscribed to all of these? */
+  /** Returns whether subscriptions to all of these names fit within the memory limit. */
   hasRoomFor(names: readonly Buffer[]): boolean {
     const sizeBytes = names.reduce((sum, name) => sum + name.length + OVERHEAD_BYTES, 0);
     return this.#sizeBytes + sizeBytes <= LIMITS.maxSubscriptionBytes;
@@ -62,7 +62,7 @@ export class Subscriptions {
     const key = keyOf(name);
     let topic = topics.get(key);
     if (topic === undefined) {
-      // A copy, since the name may be part of a large chunk of the socket.
+      // Copy the name, since it may be a view into a large socket buffer.
       const own = Buffer.from(name);
       const glob = kind === 'pattern' ? new GlobPattern(own) : undefined;
       topic = { name: own, glob, subscribers: new Set() };
@@ -82,7 +82,7 @@ export class Subscriptions {
     if (topic.subscribers.size === 0) topics.delete(key);
   }
 
-  /** Gives a message to its subscribers. Returns how many times it was given. */
+  /** Delivers a message to its subscribers. Returns the number of deliveries. */
   deliver(message: ChannelMessage, changed?: ChangedKey): number {
     const { channel, isSharded } = message;
     const topic = this.#topics[isSharded ? 'shard' : 'channel'].get(keyOf(channel));

@@ -23,7 +23,7 @@ import {
 import { DEFAULT_BUCKETS, FIRST_BUCKETS, STANDING_BUCKETS } from './types.js';
 import { unsupportedInBucket } from './unsupported.js';
 
-/** Keys that cannot be changed while data is in the bucket. */
+/** Bucket settings that cannot be changed while the bucket holds data. */
 const FIXED: readonly string[] = ['name', 'replication', 'engine', 'keys'];
 
 /** Parses a bucket. Throws WRONG_ARGUMENTS for invalid input and NOT_SUPPORTED for features that this version lacks. */
@@ -58,9 +58,9 @@ export function parseBucketChanges(value: unknown): BucketChanges {
 }
 
 /**
- * Returns the buckets of the first cluster map: first those that every cluster has, which the file may describe differently, then
- * the file's others. `engine` is the engine of the buckets that the file does not describe. With `databases`, that many numbered
- * databases replace the built-in buckets, and have the policy of `default` unless the file describes them.
+ * Returns the buckets of the first cluster map: first those that every cluster has, which the file may override, then the other
+ * buckets of the file. `engine` is the engine of the buckets that the file does not describe. With `databases`, that many
+ * numbered databases replace the built-in buckets, and have the policy of `default` unless the file describes them.
  */
 export function initialBuckets(
   documents: readonly BucketDocument[],
@@ -95,7 +95,10 @@ export function initialBuckets(
   return all.filter(({ replication }) => holdsReplication(topology, replication));
 }
 
-/** Without `acks`, a bucket of the file waits for one replica. Only `default` depends on the shards, when no file describes it. */
+/**
+ * A bucket from the file waits for one replica unless it sets `acks`. Only a `default` bucket that no file describes derives
+ * `acks` from the shards.
+ */
 function withAcks(bucket: BucketSpecification): BucketSpecification {
   return bucket.replication === 'primary' ? { ...bucket, primary: bucket.primary ?? { acks: 1 } } : bucket;
 }
@@ -155,7 +158,7 @@ function specificationFrom(bucket: BucketDocument): BucketSpecification {
     ...(keys === 'together' ? { keys } : {}),
     ...(retention === undefined ? {} : { retention }),
     ...(history === undefined ? {} : { historyBytes: history }),
-    // Settings of another replication are kept here, so that `cluster/bucket-policy.ts` can refuse them by name.
+    // Settings of another replication are kept here, so that `cluster/bucket-policy.ts` can reject them by name.
     ...(Object.keys(quorum).length === 0 ? {} : { quorum }),
     ...(acks === undefined ? {} : { primary: { acks } }),
   };

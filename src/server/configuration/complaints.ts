@@ -1,4 +1,4 @@
-/** A problem with a value, as the user reads it: the key, the rule and, where one is known, the likely fix. */
+/** A validation error as the user reads it: the key, the rule and, where one is known, the likely fix. */
 import type { z } from 'zod';
 import { nearest } from '../../base/suggestion.js';
 import { formatPath, type Path } from './document.js';

@@ -26,7 +26,7 @@ const AS_WRITTEN = { schema: 'failsafe', prettyErrors: false, merge: true } as c
 
 export type Path = readonly (string | number)[];
 
-/** `buckets[0].ttl` */
+/** Formats a path like `buckets[0].ttl`. */
 export function formatPath(path: Path): string {
   let text = '';
   for (const part of path) text += typeof part === 'number' ? `[${part}]` : text === '' ? part : `.${part}`;
@@ -71,7 +71,7 @@ export class ConfigurationSource {
     return new ConfigurationSource(document, lineCounter, fileName);
   }
 
-  /** Parses the documents of a text, which lines `---` separate. Empty documents are left out. Throws like `ofText`. */
+  /** Parses a text with several documents, separated by `---` lines. Empty documents are skipped. Throws like `ofText`. */
   static listOfText(text: string, fileName: string): ConfigurationSource[] {
     const lineCounter = new LineCounter();
     const parsed = parseAllDocuments(normalText(text), { lineCounter, ...AS_WRITTEN });
@@ -148,7 +148,7 @@ export class ConfigurationSource {
   }
 }
 
-/** Finds the key as written or, failing that, in another case. */
+/** Finds the key as written or, failing that, case-insensitively. */
 function pairOf({ items }: YAMLMap, key: string): Pair | undefined {
   const named = (isKey: (name: string) => boolean): Pair | undefined =>
     items.find((item) => isScalar(item.key) && isKey(String(item.key.value)));

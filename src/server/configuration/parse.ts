@@ -1,6 +1,6 @@
 /**
  * Turns text into a `NodeConfiguration`, in stages: YAML, the schema's rules, features that this version lacks, and the rules
- * between keys. Every complaint names the place (file and line, or `--set`), the key, the rule and, where one is known, the
+ * between keys. Every complaint names the location (file and line, or `--set`), the key, the rule and, where one is known, the
  * likely fix. All complaints of a stage are reported together.
  */
 
@@ -149,7 +149,7 @@ function fromDocument(
   };
 }
 
-/** Names of engines in other stores, with the nearest engine of this one. */
+/** Maps the engine names of other stores to the closest engine of Quoin. */
 const OTHER_ENGINES: Readonly<Record<string, string>> = {
   ...{ bolt: 'lmdb', boltdb: 'lmdb' },
   ...{ badger: 'rocksdb', badgerdb: 'rocksdb' },

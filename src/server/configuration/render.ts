@@ -35,7 +35,7 @@ function bucketSection({
   };
 }
 
-/** The bucket `default` of a sharded store, unless a file describes it: its `acks` follow from the shards. */
+/** Returns whether this is the `default` bucket of a sharded store that no file describes. Its `acks` are derived from the shards. */
 function followsFromShards({ replication, primary }: BucketSpecification): boolean {
   return replication === 'primary' && primary === undefined;
 }

@@ -1,6 +1,6 @@
 /**
  * Every key that a configuration file may have, with its rule and its default. Keys of features that this version lacks are here
- * too, so that they are checked as strictly as the others before `unsupported.ts` refuses them.
+ * too, so that they are checked as strictly as the others before `unsupported.ts` rejects them.
  *
  * The message of a rule says which value is expected, and not only that the given one is wrong.
  */
@@ -152,7 +152,7 @@ const MAX_LISTED_BUCKETS = LIMITS.maxBuckets - FIRST_BUCKETS.length;
 
 const ONE_DAY_MS = 86_400_000;
 const LONGEST_TTL_MS = 100 * 365 * ONE_DAY_MS;
-/** The load of slots that have just moved must be measured again first. */
+/** After a migration, the load of the moved slots must be measured again before the next rebalancing. */
 const SHORTEST_REBALANCE_INTERVAL_MS = 30_000;
 
 const SWITCH_WORDS: Readonly<Record<string, boolean>> = {

@@ -16,7 +16,7 @@ function utf16Of(bytes: Buffer): 'utf-16le' | 'utf-16be' | undefined {
   return bytes[0] === 0 && bytes[1] !== 0 ? 'utf-16be' : undefined;
 }
 
-/** Throws CONFIG_INVALID with the line where the text is not valid in any Unicode encoding. */
+/** Decodes the bytes of a file. Throws CONFIG_INVALID, with the line if known, when they are neither valid UTF-8 nor valid UTF-16. */
 export function decodeText(bytes: Buffer, fileName: string): string {
   const encoding = utf16Of(bytes);
   if (encoding !== undefined)
@@ -34,11 +34,11 @@ export function decodeText(bytes: Buffer, fileName: string): string {
 }
 
 const QUOTED = /("(?:[^"\\\n]|\\.)*"|'(?:[^'\n]|'')*')/;
-/** Characters that look like spaces but are none, where YAML expects a space: around its punctuation and at the end of a line. */
+/** Matches no-break spaces where YAML expects a real space: around its punctuation and at the end of a line. */
 const BEHIND_SIGN = /(^|[:,[{-])([ \t]*[\u00a0\u2007\u202f][ \t\u00a0\u2007\u202f]*)/gm;
 const BEFORE_SIGN = /([ \t]*[\u00a0\u2007\u202f][ \t\u00a0\u2007\u202f]*)(?=$|[:,\]}#])/gm;
 
-/** Replaces line ends and spaces by those of YAML. The number of lines stays the same. */
+/** Normalizes line ends and no-break spaces for YAML. The number of lines stays the same. */
 export function normalText(text: string): string {
   const lines = text.replace(/^\ufeff/, '').replace(/\r\n?/g, '\n');
   if (!/[\u00a0\u2007\u202f]/.test(lines)) return lines;

@@ -36,15 +36,15 @@ export interface SlackPermission {
 export interface SlackConfiguration {
   /** `host:port` of the server that Slack sends its requests to. */
   readonly listen: string;
-  /** Undefined: read from the environment. */
+  /** If undefined, it is read from the environment. */
   readonly signingSecret: string | undefined;
-  /** Undefined: read from the environment. Slash commands work without it. */
+  /** If undefined, it is read from the environment. Slash commands work without it. */
   readonly botToken: string | undefined;
-  /** Whether only the member who asked sees the answers, or the whole channel. */
+  /** Whether replies are visible only to the member who sent the command, or to the whole channel. */
   readonly responseType: 'ephemeral' | 'in_channel';
   /** The user of the cluster whose rights slash commands have. Absent: the default user, as long as it needs no password. */
   readonly user?: string;
-  /** Whatever no permission allows is refused. */
+  /** Anything that no permission allows is denied. */
   readonly permissions: readonly SlackPermission[];
 }
 
@@ -59,7 +59,7 @@ export interface ConfiguredUser {
 export interface SecurityConfiguration {
   /** Absent: connections are not encrypted. */
   readonly tls?: TlsConfiguration;
-  /** The first users of a newly formed cluster. In the topology `static` they are all users there are. */
+  /** The first users of a newly formed cluster. In the topology `static` they are the only users. */
   readonly users?: readonly ConfiguredUser[];
   /** Where administrative changes are recorded: `log`, or the path of a file. Absent: nowhere. */
   readonly audit?: string;
@@ -120,7 +120,7 @@ export interface NodeConfiguration {
     readonly successors?: number;
     /** How long this node runs before the level may rise by itself; infinite: only a person raises it. */
     readonly raiseLevelAfterMs: number;
-    /** How often hot slots move away from busy groups without a command; 0: never. */
+    /** How often hot slots are automatically moved away from busy groups; 0: never. */
     readonly rebalanceEveryMs: number;
     /** The rate at which one node sends keys and values to other groups when slots move. */
     readonly moveBytesPerSecond: number;
@@ -141,12 +141,12 @@ export interface NodeConfiguration {
     readonly maxKeyBytes: number;
     readonly maxValueBytes: number;
     readonly maxConnections: number;
-    /** Limits of the Redis-protocol and HTTP servers: connections from one address, and of one user. Absent: no limit of their own. */
+    /** Limits of the Redis-protocol and HTTP servers: connections per address, and per user. If absent, there is no separate limit. */
     readonly maxConnectionsPerAddress?: number;
     readonly maxConnectionsPerUser?: number;
     /** Connections of the Redis protocol are closed after being idle for this long. Absent or 0: never. */
     readonly idleTimeoutMs?: number;
-    /** A script is ended after this time. */
+    /** A script is aborted after this time. */
     readonly scriptTimeoutMs: number;
   };
   readonly log: { readonly level: LogLevel; readonly format: 'json' | 'text' };
@@ -155,10 +155,10 @@ export interface NodeConfiguration {
   readonly security?: SecurityConfiguration;
 }
 
-/** A new version that fails at its start can still be taken back. */
+/** The delay allows rolling back a new version that fails at startup. */
 export const DEFAULT_RAISE_LEVEL_AFTER_MS = 10_000;
 
-/** The same rate as for comparisons of replicas: an eighth of a link of one gigabit per second. */
+/** The same rate as for anti-entropy repair: an eighth of a 1 Gbit/s link. */
 export const DEFAULT_MOVE_BYTES_PER_SECOND = 16 * 1024 ** 2;
 
 const DEFAULT_SCRUB_INTERVAL_MS = 24 * 3_600_000;

@@ -1,5 +1,5 @@
 /**
- * Values that a configuration may ask for but this version does not support. They are checked like all others and then refused.
+ * Values that a configuration may ask for but this version does not support. They are checked like all others and then rejected.
  * When a feature is added, its line is removed from this file.
  */
 import { ENGINE_CHOICE, isEngine } from '../../engine/engines.js';

@@ -1,6 +1,6 @@
 /**
- * Records which nodes of the cluster have room on their disks. A node with a full disk reports it once a second, and reports once
- * when there is room again. A node without recent reports has room, or is away, which its links show.
+ * Tracks which nodes of the cluster have free disk space. A node with a full disk reports it once a second, and reports once when
+ * it has space again. A node without recent reports either has space or is down, which its links show.
  */
 import { ByteReader } from '../../base/bytes.js';
 import type { Clock } from '../../env/env.js';
@@ -29,7 +29,7 @@ export class ClusterRoom implements DiskRoom {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #peers: ClusterRoomOptions['peers'];
   readonly #watch: ClusterRoomOptions['watch'];
-  /** Other nodes without room, with the times at which their reports expire. */
+  /** Other nodes with a full disk, with the times at which their reports expire. */
   readonly #full = new Map<NodeId, number>();
   #nextReportMs = 0;
   #hasReported = false;

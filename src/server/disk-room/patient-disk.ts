@@ -1,19 +1,18 @@
 /**
- * A disk that waits for room. Writes that a full disk refuses are repeated until there is room. For all callers a full disk
- * therefore behaves like one that hangs for a while: it acknowledges nothing, but no request fails (`src/log/later-sync.ts`,
- * `src/replication/stall-watch.ts`).
+ * A disk that retries writes while it is full. For all callers a full disk therefore behaves like one that hangs for a while: it
+ * acknowledges nothing, but no request fails (`src/log/later-sync.ts`, `src/replication/stall-watch.ts`).
  *
  * Invariants:
- * - an incomplete write is repeated from its beginning, at the same place, before its caller is informed, so that a torn batch of
+ * - an incomplete write is retried from its beginning, at the same offset, before its caller is informed, so that a torn batch of
  *   the log is never followed by another one;
- * - a failed sync is never repeated, because it is unknown which data was lost.
+ * - a failed sync is never retried, because it is unknown which data was lost.
  *
- * Blocking operations cannot wait. They are tried once more with the room of a reserve, and fail otherwise.
+ * Blocking operations cannot wait. They are retried once with the space freed from a reserve file, and fail otherwise.
  */
 import type { Clock, DirectoryLock, Disk, DiskFile, DiskSpace, Timer } from '../../env/env.js';
 import { mayPass } from '../../env/system-errors.js';
 
-/** Time between two attempts of a refused write. */
+/** The delay between retries of a rejected write. */
 const RETRY_MS = 250;
 
 type Callback = (error: Error | undefined) => void;
@@ -21,9 +20,9 @@ type Callback = (error: Error | undefined) => void;
 export interface PatientDiskOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** Called when a write was refused. Returns whether there is more room than before. */
+  /** Called when the disk has rejected a write. Returns whether space was freed. */
   readonly onRefused: (error: Error) => boolean;
-  /** Runs a small operation while it provides some room for it. */
+  /** Runs a small operation with some space temporarily freed for it. */
   readonly lendRoom: <T>(work: () => T) => T;
 }
 
@@ -32,7 +31,7 @@ export class PatientDisk implements Disk {
   readonly #clock: Clock;
   readonly #onRefused: PatientDiskOptions['onRefused'];
   readonly #lendRoom: PatientDiskOptions['lendRoom'];
-  /** Refused operations that will be repeated, with the functions that end them. */
+  /** The retry timers of rejected operations, with the functions that fail them. */
   readonly #waiting = new Map<Timer, () => void>();
   #isStopped = false;
 
@@ -43,12 +42,12 @@ export class PatientDisk implements Disk {
     this.#lendRoom = lendRoom;
   }
 
-  /** Whether an operation is waiting for room. */
+  /** Whether an operation is waiting for free space. */
   get isWaiting(): boolean {
     return this.#waiting.size > 0;
   }
 
-  /** Fails all waiting operations. From now on refused ones fail at once. */
+  /** Fails all waiting operations. From now on, rejected operations fail at once. */
   stop(): void {
     this.#isStopped = true;
     for (const [timer, fail] of [...this.#waiting]) {
@@ -58,7 +57,7 @@ export class PatientDisk implements Disk {
     }
   }
 
-  /** Writes a part of a file. */
+  /** Runs a blocking write to part of a file, and retries it once if space could be freed. */
   write(work: () => void): void {
     try {
       work();
@@ -68,7 +67,7 @@ export class PatientDisk implements Disk {
     }
   }
 
-  /** Changes a small file, or a name. */
+  /** Runs a change to a small file or a directory entry, and retries it once with the space of the small reserve. */
   #change<T>(work: () => T): T {
     try {
       return work();
@@ -78,7 +77,7 @@ export class PatientDisk implements Disk {
     }
   }
 
-  /** Runs an operation in the background, and repeats it until there is room. */
+  /** Runs an operation in the background, and retries it until there is free space. */
   patiently(work: (callback: Callback) => void, callback: Callback): void {
     const outcome = (error: Error | undefined): void => {
       if (!mayPass(error) || this.#isStopped) {

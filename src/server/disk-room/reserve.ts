@@ -1,4 +1,4 @@
-/** A file that reserves room on a disk, and is removed when there is no other room left. */
+/** A file that reserves disk space, and is removed when no other space is left. */
 import type { Disk } from '../../env/env.js';
 
 export class Reserve {
@@ -25,7 +25,7 @@ export class Reserve {
       this.#isThere = false;
       return true;
     } catch {
-      // The file cannot be removed, so the problem is not a lack of room.
+      // The file cannot be removed, so the problem is not a lack of space.
       return false;
     }
   }
@@ -41,8 +41,8 @@ export class Reserve {
   }
 
   /**
-   * Creates the file again before other processes can take the room. It may be smaller than before, because the write for which
-   * it was removed may have used some of the room.
+   * Recreates the file before other processes can take the space. It may be smaller than before, because the write for which it
+   * was removed may have used some of the space.
    */
   makeNow(sizeBytes: number): void {
     for (let leftBytes = sizeBytes; !this.#isThere && leftBytes >= sizeBytes / 8; leftBytes *= 3 / 4) {
@@ -50,13 +50,13 @@ export class Reserve {
         this.#disk.replace(this.#path, incompressible(Math.floor(leftBytes)));
         this.#isThere = true;
       } catch {
-        // A smaller file may fit. Otherwise it is created when there is room again.
+        // A smaller file may fit. Otherwise the file is created when there is space again.
       }
     }
   }
 }
 
-/** Returns bytes that a compressing file system cannot store in less room. */
+/** Returns bytes that a compressing file system cannot shrink. */
 function incompressible(sizeBytes: number): Buffer {
   const words = new Uint32Array(Math.ceil(sizeBytes / 4));
   let word = 0x9e3779b9;

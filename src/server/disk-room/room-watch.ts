@@ -1,11 +1,11 @@
 /**
- * Monitors the room on the disk of a node's data directory.
+ * Monitors the free space on the disk of a node's data directory.
  *
- * A node stops accepting writes while there is still room for those that must continue: votes, deletions, and the checkpoint that
- * writes back data from memory and lets the log shrink. In case other processes fill the disk in the meantime, there are two
- * reserves. One is removed when any write is refused, and created again before the disk counts as having room. This proves that
- * there is room even if a quota limits the node, which the system does not report. The other one provides room for the small
- * files that a node must replace to continue, which need hardly more room than before.
+ * A node stops accepting writes while there is still space for those that must continue: votes, deletions, and the checkpoint
+ * that writes back data from memory and lets the log shrink. In case other processes fill the disk in the meantime, there are two
+ * reserve files. One is removed when any write is rejected, and must be recreated before the disk counts as having space again.
+ * This proves that there is space even under a quota, which the system does not report. The other one provides space for the
+ * small files that a node must replace to continue, which hardly grow.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
@@ -16,15 +16,15 @@ import { PatientDisk } from './patient-disk.js';
 import { Reserve } from './reserve.js';
 
 /**
- * `low`: the disk will soon be full, and the log keeps only the necessary entries. `full`: only writes that need hardly any room
+ * `low`: the disk will soon be full, and the log keeps only the necessary entries. `full`: only writes that need hardly any space
  * are accepted.
  */
 export type RoomState = 'ample' | 'low' | 'full';
 
 const MEASURE_MS = 1000;
 /**
- * A full disk counts as having room again when the free room exceeds the limit by this factor. Otherwise the state could change
- * constantly.
+ * A full disk counts as having space again only when the free space exceeds the limit by this factor. Otherwise the state could
+ * flap.
  */
 const REGAINED_SHARE = 5 / 4;
 
@@ -57,7 +57,7 @@ export class RoomWatch {
   /** Size of large writes that were accepted since the last measurement. */
   #promisedBytes = 0;
   #nextMeasureMs = 0;
-  /** The last refusal, until the reserve exists again. */
+  /** The error of the last rejected write. It is cleared once the reserve exists again. */
   #refusal: Error | undefined;
   #isStopped = false;
 
@@ -70,7 +70,10 @@ export class RoomWatch {
     this.#smallReserve = new Reserve(disk, `${directory}/reserve-small`);
   }
 
-  /** Returns the disk that the node writes to, which waits for room. `disk` is the same disk, possibly with a mirror. */
+  /**
+   * Returns the disk that the node writes to, which retries while the disk is full. `disk` is the same disk, possibly with a
+   * mirror.
+   */
   guard(disk: Disk): Disk {
     this.#patientDisk = new PatientDisk({
       disk,
@@ -90,12 +93,15 @@ export class RoomWatch {
     return this.#state;
   }
 
-  /** The last measurement; undefined: the system does not report the room. */
+  /** The last measurement, or undefined if the system does not report free space. */
   get space(): DiskSpace | undefined {
     return this.#space;
   }
 
-  /** Returns whether there is room for a write of this size, in the log and in the store. */
+  /**
+   * Returns whether there is space for a write of this size, in the log and in the store. If so, the space is counted as used
+   * until the next measurement.
+   */
   hasRoomFor(sizeBytes: number): boolean {
     if (this.#space === undefined) return true;
     const leftBytes = this.#space.freeBytes - this.#floorBytes - this.#promisedBytes;
@@ -119,7 +125,7 @@ export class RoomWatch {
     });
   }
 
-  /** Fails all operations that wait for room. No later ones wait. */
+  /** Fails all operations that wait for free space. Later operations do not wait. */
   stop(): void {
     this.#isStopped = true;
     this.#patientDisk?.stop();
@@ -154,7 +160,7 @@ export class RoomWatch {
 
   #enter(state: RoomState): void {
     if (state === this.#state) return;
-    // After a checkpoint the log needs less room.
+    // A checkpoint lets the log shrink.
     if (this.#state === 'ample') this.#user?.checkpointer.request(() => {});
     this.#state = state;
     const facts = { directory: this.#directory, freeBytes: this.#space?.freeBytes };

@@ -1,11 +1,12 @@
 /**
- * Holds large requests for linearizable buckets back, so that small ones of other clients never wait behind much data: in the
- * route, on a link or in the log. Clients with large requests take turns, and the longest writes go in pieces (`pieced-write.ts`).
+ * Throttles large requests for linearizable buckets, so that the small requests of other clients never wait behind much data: in
+ * the route, on a link or in the log. Clients with large requests are served round-robin, and the longest writes are sent in
+ * chunks (`pieced-write.ts`).
  *
  * Invariants:
- * - a large request or a piece is sent only while less than `LIMITS.maxLargeBytesInFlight` of them are unanswered in its group;
- * - the requests of one client are sent in their order. What follows a write in pieces waits until that is answered;
- * - where clients are not told apart, the same holds for the writes with the same first key.
+ * - a large request or a chunk is sent only while less than `LIMITS.maxLargeBytesInFlight` of them are in flight in its group;
+ * - the requests of one client are sent in order. Those behind a chunked write wait until it has completed;
+ * - for requests without a client identity, the same holds for the writes with the same first key.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { Clock, Random } from '../../env/env.js';
@@ -17,7 +18,7 @@ import { goesInPieces, PiecedWrite, STOPPING, TOO_SLOW } from './pieced-write.js
 
 const TOO_MANY = ErrorReply.of('OVERLOADED', 'too many large requests are waiting');
 
-/** Sends requests on, past the waiting ones. */
+/** Sends requests to their route, bypassing the queues. */
 export interface Sender {
   send(request: Request, slot: number): void;
   groupOf(slot: number): number;
@@ -38,16 +39,16 @@ interface HeldRequest {
   next: HeldRequest | undefined;
 }
 
-/** The held requests of one client. */
+/** The queue of one client's held requests. */
 interface Line {
   first: HeldRequest | undefined;
   last: HeldRequest;
 }
 
-/** The large requests and pieces that one group has not answered. */
+/** The large requests and chunks that are in flight to one group. */
 interface Window {
   sizeBytes: number;
-  /** When one of them last got no answer in time. */
+  /** When one of them last timed out. */
   stalledAtMs: number;
 }
 
@@ -62,10 +63,10 @@ function isUnanswered(reply: Reply): boolean {
 export class LargeRequests {
   readonly #parts: LargeRequestParts;
   readonly #sender: Sender;
-  /** In the order of their turns. */
+  /** The clients' queues, in round-robin order. */
   readonly #lines = new Map<object | string, Line>();
   readonly #windows = new Map<number, Window>();
-  /** Counted apart, so that small requests are not refused because of large ones. */
+  /** Counted separately, so that small requests are not rejected because of large ones. */
   readonly #heldBytes = { large: 0, small: 0 };
   #isScheduled = false;
 
@@ -110,7 +111,7 @@ export class LargeRequests {
     return true;
   }
 
-  /** Answers arrive in the middle of a route's work, so the next requests are sent later in the turn. */
+  /** Responses arrive in the middle of a route's work, so the next requests are sent later in the loop iteration. */
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -120,7 +121,7 @@ export class LargeRequests {
     });
   }
 
-  /** Gives each line one turn. Returns whether any of them has moved. */
+  /** Serves each queue once. Returns whether any of them made progress. */
   #takeTurns(): boolean {
     let hasMoved = false;
     for (const [name, line] of [...this.#lines]) {
@@ -137,7 +138,7 @@ export class LargeRequests {
     return line.first?.isLarge === false && this.#advance(line, line.first);
   }
 
-  /** Sends the first request of a line, or its next piece. Returns false when it has to wait. */
+  /** Sends the first request of a queue, or its next chunk. Returns false when it has to wait. */
   #advance(line: Line, held: HeldRequest): boolean {
     const { request, slot, write } = held;
     if (!held.isLarge || write?.isOver === true) {
@@ -147,7 +148,7 @@ export class LargeRequests {
       return true;
     }
     const window = this.#windowOf(slot);
-    // Otherwise each waiting request would need a time-out of its own to learn that the group does not answer.
+    // Fail fast: otherwise each waiting request would have to time out on its own to learn that the group is unresponsive.
     if (write === undefined && window.stalledAtMs - held.sinceMs > LIMITS.requestTimeoutMs / 2) {
       this.#release(line, held);
       request.completion.complete(TOO_SLOW);

@@ -1,10 +1,11 @@
 /**
- * A large write as a series of small requests (`store/commands/pieces`): one that asks for room, the pieces, and when all of these
- * are in the log the command itself, which names them.
+ * A large write as a series of small requests (`store/commands/pieces`): one that reserves space, then the chunks, and, once all
+ * of these are in the log, the command itself, which refers to them.
  *
  * Invariants:
- * - only the last request changes a key. It has the client's session, so the write happens once, however often its pieces are sent;
- * - an error before the last request is definite.
+ * - only the last request changes a key. It carries the client's session, so the write happens once, however often its chunks are
+ *   sent;
+ * - an error before the last request is definite: nothing was written.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { Random } from '../../env/env.js';
@@ -30,7 +31,7 @@ import { isBounded } from '../../store/retention.js';
 import { sourceOfCall } from '../../store/scripts/script-call.js';
 import { parseTransaction } from '../../store/transaction.js';
 
-/** How often the pieces are sent when they vanish before the last one arrives, as they do when the bucket is flushed. */
+/** Maximum number of attempts when the chunks vanish before the last one arrives, as they do when the bucket is flushed. */
 const MOST_TRIES = 3;
 
 export const TOO_SLOW = ErrorReply.of('TIMEOUT', 'no answer in time; nothing was written');
@@ -38,7 +39,7 @@ export const STOPPING = ErrorReply.of('SHUTTING_DOWN', 'the node is stopping');
 const IGNORED: Completion = { complete: () => {} };
 const NOTHING = Buffer.alloc(0);
 
-/** The numbers of the keys whose values are too long to stay whole, in a command that only stores them. */
+/** Returns the ordinals of the keys whose values are too long to be stored unchunked, in a command that only stores them. */
 function keysWithLongValues({ definition, args }: Request): number[] {
   const { valueAfterKey } = definition;
   const numbers: number[] = [];
@@ -49,7 +50,10 @@ function keysWithLongValues({ definition, args }: Request): number[] {
   return numbers;
 }
 
-/** The leader cannot see packed arguments, but must see those of a command on a bucket with bounds. */
+/**
+ * Returns whether the arguments may be packed into one chunked string. The leader cannot see packed arguments, but must see those
+ * of a command on a bounded bucket.
+ */
 function mayBePacked({ definition, args, bucket }: Request): boolean {
   if (isBounded(bucket.retention)) return false;
   const transaction = definition === quoinExec ? parseTransaction(args[1]!) : undefined;
@@ -57,7 +61,10 @@ function mayBePacked({ definition, args, bucket }: Request): boolean {
   return transaction?.commands.every(({ bucketId }) => bucketId === bucket.id) ?? true;
 }
 
-/** Returns whether a request on the keys of one slot goes in pieces. One that needs no room stays whole, so that it works on a full disk. */
+/**
+ * Returns whether a request on the keys of one slot is sent in chunks. One that needs no free space is never chunked, so that it
+ * works on a full disk.
+ */
 export function goesInPieces(request: Request): boolean {
   const { definition, args } = request;
   if (definition.scope !== 'keys' || !definition.flags.includes('denyoom')) return false;
@@ -66,15 +73,15 @@ export function goesInPieces(request: Request): boolean {
 }
 
 export class PiecedWrite implements Completion {
-  /** True once the client has its answer. */
+  /** True once the client has its reply. */
   isOver = false;
   readonly #request: Request;
   readonly #random: Pick<Random, 'hex'>;
   readonly #key: Buffer;
   readonly #steps = this.#run();
-  /** The strings of the present try. */
+  /** The chunked strings of the current attempt. */
   #strings: { readonly head: Buffer; readonly bytes: Buffer }[] = [];
-  /** The heads of all tries. */
+  /** The metadata of the chunked strings of all attempts. */
   readonly #heads: Buffer[] = [];
   #unanswered = 0;
   #tries = 0;
@@ -88,13 +95,13 @@ export class PiecedWrite implements Completion {
     this.#key = firstKeyIn(request.definition, request.args) ?? NOTHING;
   }
 
-  /** Returns the next request to send; undefined: answers must arrive first. */
+  /** Returns the next request to send, or undefined if responses must arrive first. */
   next(): Request | undefined {
     return this.isOver ? undefined : this.#steps.next().value;
   }
 
   *#run(): Generator<Request | undefined, undefined> {
-    // The group does not see the source of a script among packed arguments, and later calls may have its hash alone.
+    // The group does not see a script's source inside packed arguments, so load it separately: later calls may send only its hash.
     const source = this.#request.definition === quoinEval ? sourceOfCall(this.#request.args) : undefined;
     if (source !== undefined) yield { ...this.#step(quoinLoadScript, []), args: [source] };
     while (this.#tries++ < MOST_TRIES) {
@@ -105,13 +112,13 @@ export class PiecedWrite implements Completion {
       yield* this.#pieces(totalBytes);
       while (this.#unanswered > 0) yield;
       yield this.#isDenied ? this.#last(quoinDeny, []) : this.#last(quoinWithPieces, args);
-      // The write is over with the answer, unless it was interrupted.
+      // The response completes the write, unless the write was interrupted and is retried.
       while (this.#isLastInFlight) yield;
     }
     return undefined;
   }
 
-  /** Chooses the strings that go in pieces, and returns the arguments of `quoin.with-pieces` behind the key. */
+  /** Chooses the strings to send in chunks, and returns the arguments of `quoin.with-pieces` that follow the key. */
   #divide(): Buffer[] {
     const { definition } = this.#request;
     const keyNumbers = keysWithLongValues(this.#request);
@@ -128,7 +135,7 @@ export class PiecedWrite implements Completion {
     return [encodePiecedCall(call), ...args];
   }
 
-  /** Returns the head that names the pieces. */
+  /** Registers a string to send in chunks, and returns the metadata that identifies them. */
   #addString(bytes: Buffer): Buffer {
     const id = asIdOfPieces(Buffer.from(this.#random.hex(ID_BYTES), 'hex'));
     const head = storedPieces({ id, length: bytes.length, pieceBytes: LIMITS.valuePieceBytes });
@@ -138,7 +145,7 @@ export class PiecedWrite implements Completion {
   }
 
   *#pieces(totalBytes: number): Generator<Request> {
-    // The first string of a write has to stay until the last one has arrived.
+    // The first string of a write must be kept until the last one has arrived.
     const keptMs = integerText(LIMITS.unfinishedWriteMs + Math.ceil(totalBytes / LIMITS.slowestBytesPerMs));
     for (const { head, bytes } of this.#strings)
       for (let at = 0; at < bytes.length && !this.#isDenied; at += LIMITS.valuePieceBytes) {
@@ -169,7 +176,7 @@ export class PiecedWrite implements Completion {
     return this.#requestOf(definition, args, this);
   }
 
-  /** Handles the answer to a request before the last one. */
+  /** Handles the response to any request but the last one. */
   complete(reply: Reply): void {
     this.#unanswered--;
     if (!(reply instanceof ErrorReply)) return;
@@ -186,12 +193,12 @@ export class PiecedWrite implements Completion {
 
   #answered(reply: Reply): void {
     this.#isLastInFlight = false;
-    // The group remembers the outcome for a session of the client, so a repetition would get the same one.
+    // The group remembers the outcome for a client's session, so a retry would get the same one.
     const hasSession = this.#request.session !== undefined;
     const isError = reply instanceof ErrorReply;
     const isInterrupted = isError && reply.code === 'WRITE_INTERRUPTED';
     if (isInterrupted && !hasSession && this.#tries < MOST_TRIES) return;
-    // When an earlier attempt of the client has succeeded, nothing has used these pieces.
+    // If an earlier attempt of the client has succeeded, these chunks were never used.
     this.#mayLeavePieces &&= isError || hasSession || this.#tries > 1;
     this.#end(reply);
   }
@@ -202,12 +209,12 @@ export class PiecedWrite implements Completion {
     this.#request.completion.complete(reply);
   }
 
-  /** Ends the write because the node stops. The last request, if it is in flight, is answered by its route. */
+  /** Fails the write because the node is stopping. If the last request is in flight, its route completes it. */
   stop(): void {
     if (!this.#isLastInFlight) this.#end(STOPPING);
   }
 
-  /** Returns the request that removes unused pieces once the write is over. If it fails they expire. */
+  /** Returns the request that removes unused chunks once the write is over. If that request fails, they expire. */
   cleanUp(): Request | undefined {
     return this.#mayLeavePieces ? this.#requestOf(quoinDropPieces, this.#heads, IGNORED) : undefined;
   }

@@ -1,13 +1,14 @@
 /**
- * Raises the level of the cluster. In a managed cluster the leader of group 0 does it by itself; elsewhere a person asks any node.
+ * Raises the level of the cluster. In a managed cluster the leader of group 0 does so automatically; elsewhere an operator
+ * requests it on any node.
  *
  * Invariants:
- * - the level rises only to one that every node of the map has just said it speaks. So a node that is down counts until it is
- *   removed;
- * - without a person it rises only when every node is ready, and has run for its `cluster.raiseLevelAfter`.
+ * - the level rises only to one that every node of the map has just confirmed it supports. So a node that is down blocks the
+ *   raise until it is removed;
+ * - it rises automatically only when every node is ready, and has run for its `cluster.raiseLevelAfter`.
  *
- * A node can still go back between its answer and the decision. It then meets the higher level and stops before it has used
- * anything of it (`base/node-level.ts`).
+ * A node can still be downgraded between its response and the decision. It then sees the higher level and stops before it has
+ * used any of it (`base/node-level.ts`).
  */
 
 import { QuoinError } from '../../base/errors.js';
@@ -21,9 +22,9 @@ import type { NodeConfiguration } from '../configuration/types.js';
 import { EarlierReleases } from './earlier-releases.js';
 import { PeerReleases, type PeerReleasesParts, type ReleaseReport } from './peer-releases.js';
 
-/** How often the leader of group 0 asks while a node is down or not ready. */
+/** How often the leader of group 0 polls while a node is down or not ready. */
 const ASK_EVERY_MS = 1000;
-/** How often it asks while nodes keep the level for longer: they may have been started with another setting since. */
+/** How often it polls while nodes want to keep the level for longer: they may have been restarted with another setting since. */
 const LONGEST_PAUSE_MS = 5000;
 
 export interface ClusterLevelParts extends PeerReleasesParts {
@@ -33,7 +34,7 @@ export interface ClusterLevelParts extends PeerReleasesParts {
   readonly logs: { leaderOf(group: number): NodeId | undefined };
 }
 
-/** Says whether the node is ready. */
+/** Reports whether the node is ready. */
 interface Readiness {
   readonly notServing: string | undefined;
   obstacles(): readonly Obstacle[];
@@ -49,9 +50,9 @@ export interface LevelStatus {
   readonly inUse: number;
   readonly report: ReleaseReport;
   readonly earlierReleases: Pick<EarlierReleases, 'warnings'>;
-  /** Undefined: the node has not been heard since this one started. */
+  /** Returns undefined if the node has not been heard from since this one started. */
   releaseOf(node: NodeId): Release | undefined;
-  /** Raises the level to the highest that all nodes speak. Rejects with UPDATE_INCOMPLETE while some node is older or down. */
+  /** Raises the level to the highest that all nodes support. Rejects with UPDATE_INCOMPLETE while some node is older or down. */
   raise(): Promise<RaisedLevel>;
 }
 
@@ -60,7 +61,7 @@ export class ClusterLevel implements LevelStatus {
   readonly earlierReleases: EarlierReleases;
   readonly #parts: ClusterLevelParts;
   readonly #life: Readiness;
-  /** Infinite: only a person raises the level. */
+  /** The monotonic time until which this node wants the level to stay. Infinite if only an operator raises it. */
   readonly #keepsUntilMs: number;
   #nextAskMs = 0;
 
@@ -115,7 +116,7 @@ export class ClusterLevel implements LevelStatus {
     if (present >= level.release.highestLevel || nowMs < Math.max(this.#nextAskMs, this.#keepsUntilMs))
       return;
     if (this.#life.notServing !== undefined || logs.leaderOf(0) !== self) return;
-    // A node says hello when it starts with another release.
+    // No need to poll while a node is known to run an older release: it sends a hello when it restarts with another one.
     if (this.#nodes.some((id) => (this.releases.of(id)?.highestLevel ?? present + 1) <= present)) return;
     this.#nextAskMs = Number.POSITIVE_INFINITY;
     void this.#raiseUnlessKept()
@@ -138,7 +139,7 @@ export class ClusterLevel implements LevelStatus {
     return ASK_EVERY_MS;
   }
 
-  /** The highest level that all nodes speak; 0 when one has not answered. */
+  /** Returns the highest level that all nodes support, or 0 if one has not responded. */
   #commonLevel(reports: ReadonlyMap<NodeId, Release>): number {
     return Math.min(...this.#nodes.map((id) => reports.get(id)?.highestLevel ?? 0));
   }

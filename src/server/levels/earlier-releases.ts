@@ -1,12 +1,12 @@
-/** Tells the operator about nodes of the releases that know no levels. They are refused, and try again and again. */
+/** Warns the operator about nodes whose releases predate levels. Such nodes are rejected, and keep reconnecting. */
 import type { Logger } from '../../base/logger.js';
 import type { NodeLevel } from '../../base/node-level.js';
 import type { Clock } from '../../env/env.js';
 
-/** By the version of their frames. */
+/** Release names by frame version. */
 const NAMES: Readonly<Record<number, string>> = { 1: 'Quoin 0.1', 2: 'Quoin 0.2' };
 
-/** A node that has not tried for this time has been stopped. */
+/** A node that has not tried to connect for this long is assumed to have been stopped. */
 const GONE_MS = 15_000;
 
 export interface EarlierReleasesParts {
@@ -35,7 +35,7 @@ export class EarlierReleases {
     logger.error({ address }, this.#warning);
   }
 
-  /** Empty: no such node has tried recently. */
+  /** Empty if no such node has tried to connect recently. */
   get warnings(): readonly string[] {
     return this.#parts.clock.monotonicMs() - this.#metAtMs < GONE_MS ? [this.#warning] : [];
   }

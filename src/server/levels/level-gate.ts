@@ -11,7 +11,10 @@ import type { NodeParts } from '../parts.js';
 
 const CLUSTER = 'the cluster';
 
-/** A copy of this cluster that runs at other addresses may have been updated for a trial, which says nothing about this one. */
+/**
+ * Returns whether the map lists this node at the same address. A copy of this cluster that runs at other addresses may have been
+ * upgraded as a trial, which says nothing about this one.
+ */
 export function isAtItsAddress(
   map: ClusterMap | undefined,
   { id, incarnation, grpc }: NodeDescription,
@@ -22,7 +25,7 @@ export function isAtItsAddress(
   );
 }
 
-/** Handles a frame of a higher level than this node uses. False: the node has failed. */
+/** Handles a frame of a higher level than this node uses. Returns false if this node has failed as a result. */
 export function followFrame(parts: NodeParts, life: NodeLife, from: NodeId, level: number): boolean {
   try {
     parts.level.reach({ name: CLUSTER, level, version: parts.clusterLevel.releaseOf(from)?.version });
@@ -34,14 +37,14 @@ export function followFrame(parts: NodeParts, life: NodeLife, from: NodeId, leve
 }
 
 /**
- * Handles the hello of a node that has this one's cluster name. False: one of the two cannot be in the cluster, and nothing else of
- * the hello may be used. The other node still gets its answer, from which it learns that.
+ * Handles the hello of a node with the same cluster name. Returns false if one of the two cannot be in the cluster; nothing else
+ * in the hello may be used then. The other node still gets a response, from which it learns the same.
  */
 export function agreesWithHello(parts: NodeParts, life: NodeLife, hello: Hello, speaks: boolean): boolean {
   const { release, inUse } = parts.level;
   const { node, map, level = FIRST_LEVEL } = hello;
   const own = parts.known.current ?? life.storedMap;
-  // A member at a lower level than this node's release speaks is only behind.
+  // A member whose level is below the range that this node's release supports is merely lagging.
   const isRefused = own === undefined ? !speaksLevel(release, level) : level > release.highestLevel;
   if (map !== '' && isRefused) {
     if (own === undefined || speaks || (isAtItsAddress(own, node) && own.clusterId === clusterIdIn(map)))

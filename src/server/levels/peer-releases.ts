@@ -1,6 +1,6 @@
 /**
  * The releases that the other nodes run. Each hello names its sender's release. Before the level rises all nodes are asked again,
- * because a node may have been stopped to go back since it said hello.
+ * because a node may have been stopped for a downgrade since its hello.
  */
 import { type Codec, decode, encode, f64, record, text, varint } from '../../base/codec.js';
 import type { Release } from '../../base/levels.js';
@@ -15,13 +15,16 @@ import type { Conditions } from '../../replication/conditions.js';
 import type { Pump } from '../../replication/pump.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
 
-/** A node that has not answered by then counts as down. */
+/** A node that has not responded within this time counts as down. */
 const ANSWERS_WITHIN_MS = 2000;
-/** A link that was closed opens within this time, and the node is asked again. */
+/** The retry interval. A closed link reopens within this time. */
 const ASK_AGAIN_MS = 500;
 
 export interface ReleaseReport extends Release {
-  /** For how long the node still wants the level to stay, so that it can go back. Infinite: until a person raises it. */
+  /**
+   * How much longer the node wants the level to stay, so that it can still be downgraded. Infinite means until an operator raises
+   * it.
+   */
   readonly keepsLevelMs: number;
 }
 
@@ -48,7 +51,7 @@ export class PeerReleases implements MessageReceiver {
   readonly #parts: PeerReleasesParts;
   readonly #own: { readonly report: ReleaseReport };
   readonly #heard = new Map<NodeId, Release>();
-  /** The answers to the latest question. */
+  /** The responses to the latest request. */
   #answers = new Map<NodeId, ReleaseReport>();
   #lastId: number;
   #asking: Promise<ReadonlyMap<NodeId, ReleaseReport>> | undefined;
@@ -59,7 +62,7 @@ export class PeerReleases implements MessageReceiver {
     this.#lastId = deriveRequestIdBase(parts.peers.boot);
   }
 
-  /** The release that a node has named last. Undefined: it has not been heard since this node started. */
+  /** Returns the release that a node last reported, or undefined if it has not been heard from since this node started. */
   of(node: NodeId): Release | undefined {
     return node === this.#parts.self ? this.#own.report : this.#heard.get(node);
   }
@@ -68,7 +71,7 @@ export class PeerReleases implements MessageReceiver {
     if (release !== undefined) this.#heard.set(id, release);
   }
 
-  /** Asks all nodes of the map. Resolves with the answers that come in time, and with this node's own. */
+  /** Queries all nodes of the map. Resolves with the responses that arrive in time, and with this node's own. */
   askAll(): Promise<ReadonlyMap<NodeId, ReleaseReport>> {
     this.#asking ??= this.#ask().finally(() => {
       this.#asking = undefined;

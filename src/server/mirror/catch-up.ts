@@ -1,15 +1,18 @@
 /**
- * Updates a directory that could not be written for a while, while the node continues to write to the other one.
+ * Resynchronizes a directory that could not be written for a while, while the node continues to write to the other one.
  *
- * Segments grow only at their ends. So most of the log is copied in the background. Then, within one turn of the event loop, the
- * remaining changes are copied together with the small files. From that turn on everything is written to both directories.
+ * Segments grow only at their ends. So most of the log is copied in the background. Then, within one event loop iteration, the
+ * remaining changes are copied together with the small files. From then on everything is written to both directories.
  */
 import type { Disk, DiskFile } from '../../env/env.js';
 import { type MirroredDisk, type MirroredFile, otherSide, type Side } from './mirrored-disk.js';
 
 const RETRY_MS = 10_000;
 const CHUNK_BYTES = 1024 * 1024;
-/** Size of the part that is copied at once: the end of the newest segment, which consists of zeros and the data written over them. */
+/**
+ * Size of the tail that is copied synchronously: the end of the newest segment, which consists of zeros and the data written over
+ * them.
+ */
 const END_BYTES = 2 * 1024 * 1024;
 
 export class CatchUp {
@@ -75,7 +78,7 @@ export class CatchUp {
     }
   }
 
-  /** Copies the remaining changes in one turn. */
+  /** Copies the remaining changes within one event loop iteration. */
   #finish(side: Side, from: string, to: string, copied: ReadonlyMap<string, number>): void {
     const { disk, files } = this.#disk;
     this.#onReplaced();

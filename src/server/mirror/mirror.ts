@@ -19,7 +19,7 @@ export class Mirror {
   readonly #catchUp: CatchUp;
   readonly #lock: DirectoryLock;
   #storeCopy: StoreCopy | undefined;
-  /** Number of damaged places in the log that were repaired from the other directory at the start. */
+  /** Number of damaged regions of the log that were repaired from the other directory at startup. */
   readonly repairedPlaces: number;
 
   /** Makes both directories equal. Throws when they belong to different nodes, or to different histories of one node. */
@@ -53,12 +53,12 @@ export class Mirror {
     this.#catchUp = new CatchUp(this.#disk, () => this.#storeCopy?.forget());
   }
 
-  /** Writes to both directories. */
+  /** The disk that writes to both directories. */
   get disk(): Disk {
     return this.#disk;
   }
 
-  /** Number of directories to which the log is written at present. */
+  /** Number of directories that the log is currently written to. */
   get copies(): number {
     return this.#disk.sides.length;
   }

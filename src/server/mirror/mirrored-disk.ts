@@ -47,7 +47,7 @@ export class MirroredDisk implements Disk {
     this.#onChange = onChange;
   }
 
-  /** The directory that is not written at present. */
+  /** The directory that is currently not being written. */
   get lost(): Side | undefined {
     return this.#lost;
   }

@@ -42,7 +42,7 @@ export interface ReconcileOptions {
   readonly directories: Readonly<Record<Side, string>>;
 }
 
-/** Returns the number of damaged places in the log that one directory has repaired in the other. */
+/** Returns the number of damaged log regions that one directory has repaired in the other. */
 export function reconcile({ disk, logger, directories }: ReconcileOptions): number {
   const { primary, mirror } = directories;
   const isThere = (directory: string): boolean =>
@@ -143,7 +143,7 @@ function restoreStore(disk: Disk, { primary, mirror }: Readonly<Record<Side, str
 interface MergedFiles {
   /** Files that were damaged, missing or outdated in one of the directories. */
   readonly files: string[];
-  /** Number of damaged places in the log. */
+  /** Number of damaged regions of the log. */
   readonly damagedPlaces: number;
 }
 

@@ -11,9 +11,9 @@ import { sealJson, unsealJson } from '../../base/sealed-json.js';
 import type { Clock, Disk } from '../../env/env.js';
 
 const NAME_FILE = 'store-copy.json';
-/** Copying takes only a small fraction of the time, ... */
+/** The pause after a copy lasts this many times as long as the copy took, so that copying takes a small fraction of the time. */
 const REST_FACTOR = 20;
-/** ... and this is the shortest time between two copies. */
+/** The shortest time between two copies. */
 const SHORTEST_REST_MS = 600_000;
 
 export interface StoreCopyOptions {
@@ -65,7 +65,7 @@ export class StoreCopy {
     this.#nextMs = 0;
   }
 
-  /** Resolves when no copy is being made. */
+  /** Prevents further copies, and resolves when none is in progress. */
   async ended(): Promise<void> {
     this.#nextMs = Number.POSITIVE_INFINITY;
     await this.#running;

@@ -1,8 +1,8 @@
 /**
- * What the clients of this node asked for in the last hour, in steps of some seconds: reads and writes by duration, and the errors that the cluster
- * caused. The steps begin at the same cluster time on all nodes, so they can be added up.
+ * The requests of this node's clients in the last hour, in steps of a few seconds: reads and writes by duration, and the errors
+ * that the cluster caused. The steps begin at the same cluster time on all nodes, so they can be summed.
  *
- * It takes some 100 kB, whatever the load. Between two steps nothing is done.
+ * The history takes about 100 kB regardless of the load, and does no work within a step.
  */
 import type { ClusterMap } from '../../cluster/map.js';
 import type { ClientTraffic } from '../traffic/client-traffic.js';
@@ -11,12 +11,12 @@ import { DURATION_BOUNDS_MS } from '../traffic/durations.js';
 export const STEP_MS = 5000;
 export const KEPT_STEPS = 720;
 
-/** Classes of durations: one for each bound, and one for all longer ones. */
+/** Number of histogram classes: one for each duration bound, and one for all longer durations. */
 const CLASSES = DURATION_BOUNDS_MS.length + 1;
-/** What is kept of a step: reads by duration, writes by duration, and errors. */
+/** Number of counters per step: reads by duration, writes by duration, and errors. */
 const WIDTH = 2 * CLASSES + 1;
 
-/** The node, as far as its history needs it. */
+/** The part of the node's interface that the history needs. */
 export interface MeteredNode {
   readonly traffic: ClientTraffic;
   clusterTimeMs(): number;
@@ -28,9 +28,9 @@ interface BucketRates {
   readonly writes: number;
 }
 
-/** One step. The number of requests by duration is in the classes of `DURATION_BOUNDS_MS`. */
+/** One step. `reads` and `writes` are histograms with the bounds `DURATION_BOUNDS_MS`. */
 export interface RateStep {
-  /** Cluster time at its beginning, divided by `STEP_MS`. */
+  /** The cluster time at the start of the step, divided by `STEP_MS`. */
   readonly step: number;
   readonly reads: readonly number[];
   readonly writes: readonly number[];
@@ -40,13 +40,13 @@ export interface RateStep {
 export class RateHistory {
   readonly #node: MeteredNode;
   readonly #counts = new Uint32Array(KEPT_STEPS * WIDTH);
-  /** The step that each place of `#counts` has; 0: none. */
+  /** The step stored in each row of `#counts`, or 0 for an unused row. */
   readonly #steps = new Float64Array(KEPT_STEPS);
-  /** The sums since the start, as of the beginning of the present step. */
+  /** The totals since startup, as of the beginning of the current step. */
   #sums: readonly number[] = [];
-  /** 0: not known yet. */
+  /** The current step, or 0 before the first tick. */
   #step = 0;
-  /** The same by bucket. */
+  /** Like `#sums`, by bucket id. */
   #bucketSums: ReadonlyMap<number, BucketRates> = new Map();
   #latestBuckets: ReadonlyMap<number, BucketRates> = new Map();
 
@@ -54,7 +54,7 @@ export class RateHistory {
     this.#node = node;
   }
 
-  /** Call it regularly, so that each step gets its own requests. */
+  /** Must be called regularly, so that requests are attributed to the right step. */
   tick(): void {
     const step = Math.floor(this.#node.clusterTimeMs() / STEP_MS);
     if (step === this.#step) return;
@@ -69,7 +69,7 @@ export class RateHistory {
     this.#step = step;
   }
 
-  /** Returns the steps that are over, from this one on. Those without requests are left out. */
+  /** Returns the completed steps from `first` on. Steps without requests are omitted. */
   from(first: number): readonly RateStep[] {
     this.tick();
     const places = [...this.#steps.keys()].filter((place) => {
@@ -82,7 +82,7 @@ export class RateHistory {
       .sort((left, right) => left.step - right.step);
   }
 
-  /** Requests for each second of the latest step that is over, by the id of the bucket. */
+  /** Requests per second in the latest completed step, by bucket id. */
   get latestBuckets(): ReadonlyMap<number, BucketRates> {
     this.tick();
     return this.#latestBuckets;

@@ -1,5 +1,5 @@
 /**
- * `cluster.rebalanceEvery`: hot slots move away from busy groups without a command. Only the node that leads the log of the
+ * `cluster.rebalanceEvery`: hot slots are moved away from busy groups automatically. Only the node that leads the log of the
  * cluster map does this, so that one node plans at a time. Moves that an operator has started or paused take precedence.
  */
 import { asError } from '../../base/errors.js';
@@ -45,7 +45,8 @@ export class PeriodicBalance {
       if (movedSlotCount > 0)
         logger.info({ slots: movedSlotCount, bytes: movedBytes, groups }, 'hot slots move to other groups');
     } catch (error) {
-      // For example because a node is leaving, or the load has been measured only for seconds. The next turn tries again.
+      // This happens, for example, when a node is leaving, or the load has been measured for only a few seconds. The next
+      // interval tries again.
       logger.debug({ reason: asError(error).message }, 'the groups are not balanced now');
     } finally {
       this.#isPlanning = false;

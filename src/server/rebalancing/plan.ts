@@ -20,7 +20,7 @@ function refused(message: string): QuoinError {
   return new QuoinError('MOVES_REFUSED', message);
 }
 
-/** Throws MOVES_REFUSED when slots cannot be moved for balance at present. */
+/** Throws MOVES_REFUSED when slots cannot currently be rebalanced. */
 export function checkBalanceable({ nodes, arrangement }: ClusterMap, by: Measure): void {
   const leaving = nodes.find((node) => node.leaving === true);
   if (leaving !== undefined)

@@ -26,12 +26,15 @@ import { ProgressMeter } from './progress-meter.js';
 import { type SlotMeasurement, type SlotReport, slotReport } from './slot-report.js';
 import type { Measure, MoveProgress, RebalancePlan } from './types.js';
 
-/** Nodes that have not answered are asked again after this time. If the leader of a group is missing, all nodes are asked. */
+/** Nodes that have not responded are asked again after this time. If the leader of a group is missing, all nodes are asked. */
 const ASK_AGAIN_MS = 300;
 const ANSWERS_WITHIN_MS = 5000;
 /** Reading or writing this number of bytes counts as one more request. */
 const BYTES_PER_REQUEST = 4096;
-/** Arriving slots change the map while a plan is made. The plan is then made again for the newer map. */
+/**
+ * Maximum number of plans per request. Slot migrations that complete during planning change the map, and the plan is then redone
+ * for the newer map.
+ */
 const MAX_ATTEMPTS = 10;
 
 export interface RebalancerHost {
@@ -59,7 +62,7 @@ interface Gathering {
   nextAskMs: number;
 }
 
-/** Returns the groups whose leader has not answered. */
+/** Returns the groups whose leader has not responded. */
 function leaderlessIn({ groups, reports }: Gathering): number[] {
   const led = new Set(
     [...reports.values()].flatMap((report) =>
@@ -136,7 +139,7 @@ export class Rebalancer implements MessageReceiver {
     }
   }
 
-  /** Returns the nodes that can be reached but have not answered. */
+  /** Returns the nodes that are reachable but have not responded. */
   #silentIn({ nodes, reports }: Gathering): NodeId[] {
     return nodes.filter((node) => !reports.has(node) && this.#host.membership.reachable(node));
   }
@@ -195,7 +198,10 @@ export class Rebalancer implements MessageReceiver {
     this.#host.pump.schedule();
   }
 
-  /** Notes the leader of a group's log. With a new leader, other nodes must answer than before. */
+  /**
+   * Records the leader of a group's log. A new leader shifts requests to other nodes, so the load measurement of the group's
+   * slots restarts.
+   */
   #followLeader(logNumber: number, leader: NodeId | undefined): void {
     if (leader === undefined) return;
     const before = this.#leaders.get(logNumber);

@@ -8,14 +8,14 @@ export interface SlotMeasurement {
   readonly slot: number;
   /** Size of keys and values; 0 if the node does not lead the slot's group. */
   readonly bytes: number;
-  /** Requests per second that the node has answered. Every 4 KiB read or written count as one more. */
+  /** Requests per second that the node has served. Every 4 KiB read or written count as one more. */
   readonly load: number;
 }
 
 export interface GroupMeasurement {
   readonly group: number;
   readonly isLed: boolean;
-  /** Time over which the load of all its slots has been measured, a whole number. */
+  /** The time over which the load of all the group's slots has been measured, as an integer. */
   readonly measuredMs: number;
 }
 

@@ -22,9 +22,9 @@ export interface RebalancePlan {
 export interface MoveProgress {
   /** Number of slots that still have to move to other groups. */
   readonly movingSlots: number;
-  /** Number of slots that this node has seen move since there were last none to move. */
+  /** Number of slots that this node has seen move since the last time that no migration was pending. */
   readonly movedSlots: number;
-  /** An estimate. Undefined: moves are paused, nothing has moved yet, or nothing has to move. */
+  /** An estimate. Undefined if moves are paused, nothing has moved yet, or nothing has to move. */
   readonly secondsLeft: number | undefined;
   readonly paused: boolean;
 }

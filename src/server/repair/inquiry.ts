@@ -33,7 +33,7 @@ export interface InquiryOptions {
   readonly self: NodeDescription;
   /** The newest map that this node has stored. */
   readonly map: ClusterMap;
-  /** The settings that nodes compare when they meet (`Topology.settings`). */
+  /** The settings that nodes compare in their handshake (`Topology.settings`). */
   readonly settings: string;
   /** Possible addresses of nodes that have moved. */
   readonly elsewhere: readonly string[];
@@ -81,7 +81,7 @@ export class Inquiry {
     this.#tick();
   }
 
-  /** Asks one node for the outline of a group's log, or for entries. Resolves to undefined when it does not answer. */
+  /** Requests a summary of a group's log (`LogOutline`), or entries, from one node. Resolves to undefined when it does not respond. */
   ask(node: NodeId, group: number, span?: TermSpan): Promise<LogGiven | undefined> {
     const id = this.#nextId++;
     return new Promise((resolve) => {

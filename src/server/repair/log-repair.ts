@@ -58,10 +58,10 @@ export class LogGivenUp extends Error {
 const NOTHING = Buffer.alloc(0);
 /** A node continues this far above the newest term that it knows, which is more than the number of terms that a log can lose. */
 const TERMS_SKIPPED = 2 ** 20;
-/** Time between two questions to the same nodes. */
+/** The delay between two requests to the same nodes. */
 const RETRY_MS = 200;
 const COMPLETION_MS = 5000;
-/** How often the log names the nodes for which the repair waits. */
+/** How often the nodes that the repair waits for are logged. */
 const REPORT_MS = 10_000;
 
 export interface LogRepairOptions {
@@ -72,12 +72,12 @@ export interface LogRepairOptions {
   /** The address at which this node listens for its peers. */
   readonly address: string;
   readonly elsewhere: readonly string[];
-  /** The settings that nodes compare when they meet (`Topology.settings`). */
+  /** The settings that nodes compare in their handshake (`Topology.settings`). */
   readonly settings: string;
   readonly protocols: readonly LogProtocol[];
   /** Whether the cluster may have eventual buckets. */
   readonly keepsJournal: boolean;
-  /** The newest stored map. Undefined: the node has not belonged to a cluster yet. */
+  /** The newest stored map, or undefined if the node has never belonged to a cluster. */
   readonly map: ClusterMap | undefined;
   /** Returns a note of the last checkpoint by its name. */
   readonly note: (name: string) => Buffer | undefined;
@@ -103,7 +103,7 @@ interface Repair {
 
 type FoundLog = Extract<RepairPlan, { kind: 'found' }>;
 
-/** Returns the number of damaged places. */
+/** Repairs the log, and resolves to the number of damaged regions. */
 export async function repairLog(options: LogRepairOptions): Promise<number> {
   return new LogRepair(options).run();
 }
@@ -246,8 +246,8 @@ class LogRepair implements LogDonor {
   }
 
   /**
-   * Continues with the remaining records. Other members must have the missing ones, but need not answer now. Entries that the
-   * state already reflects stay too, because other members may need them, and damaged records may have no other copy.
+   * Rebuilds the log from the salvaged records alone. Other members must have the missing ones, but need not respond now. Entries
+   * that the state already reflects stay too, because other members may need them, and damaged records may have no other copy.
    */
   #whatIsLeft({ logNumber, others, salvaged, state }: Repair, hardState: HardState): RebuiltGroup {
     if (others.length === 0) throw this.#lossOf(`promises in group ${groupOfLog(logNumber)} are missing`);
@@ -323,7 +323,7 @@ class LogRepair implements LogDonor {
     return entries;
   }
 
-  /** Returns the entry as it may have been, although another one may have replaced it, or else one that stands for it. */
+  /** Returns a salvaged entry for this index, although a later one may have overwritten it, or else a placeholder. */
   #whatIsLeftOf(
     { logNumber, salvaged, protocol }: Repair,
     index: number,
@@ -339,8 +339,8 @@ class LogRepair implements LogDonor {
   }
 
   /**
-   * Asks for entries. `isLast`: there is no other way to get them, and nodes with a complete log have already reported its
-   * content. `unknown`: a member that may have them did not answer in the time that it was given.
+   * Requests entries from the other nodes. `isLast` means that there is no other way to get them, and nodes with a complete log
+   * have already reported its content. Resolves to `unknown` if a member that may have them did not respond in time.
    */
   async #fetch(
     { logNumber, others, outlines, fetched }: Repair,
@@ -353,8 +353,8 @@ class LogRepair implements LogDonor {
       const outline = outlines.get(node);
       return outline !== undefined && termAt(outline, span.first) === span.term;
     };
-    // Nodes that seem to have the entry come first, but others may have it without knowing its place for certain. Nodes that are
-    // away come last, because each question to them would cause a delay.
+    // Nodes that seem to have the entry come first, but others may have it without being certain of its position. Disconnected
+    // nodes come last, because each request to them would cause a delay.
     const rankOf = (node: NodeId): number =>
       2 * Number(inquiry.isConnected(node)) + Number(seemsToHave(node));
     const silent: NodeId[] = [];
@@ -390,7 +390,10 @@ class LogRepair implements LogDonor {
     );
   }
 
-  /** Logs at intervals for which nodes the repair waits. Throws `LogGivenUp` if no group depends on this node. */
+  /**
+   * Pauses before a retry, and periodically logs which nodes the repair waits for. Throws `LogGivenUp` after the timeout if no
+   * group depends on this node.
+   */
   async #waitFor(group: number, waitsFor: readonly NodeId[], missing: object): Promise<void> {
     const { env, logger } = this.#options;
     const nowMs = env.clock.monotonicMs();
@@ -461,7 +464,7 @@ class LogRepair implements LogDonor {
     );
   }
 
-  /** Returns the journal with the remaining entries. */
+  /** Returns the journal with the salvaged entries. */
   #journal(): RebuiltGroup[] {
     const { note, map, keepsJournal, onRecordsLost } = this.#options;
     if (!keepsJournal) return [];

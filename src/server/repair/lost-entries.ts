@@ -30,14 +30,14 @@ export class LostEntries {
   readonly #parts: LostPart[] = [];
 
   /**
-   * Returns the payload for the place of a lost entry. The lost entry may have opened buckets to which later entries write, so
+   * Returns the payload that replaces a lost entry. The lost entry may have opened buckets to which later entries write, so
    * its replacement opens them.
    */
   replace(logNumber: number, index: number, buckets: readonly BucketDescription[]): Buffer {
     return this.#add(logNumber, index) ? entryOpening(buckets) : NOTHING;
   }
 
-  /** Returns false when the previous entry is lost too. */
+  /** Records a lost entry. Returns false when the previous entry is lost too. */
   #add(logNumber: number, index: number): boolean {
     const range = this.#ranges.at(-1);
     const isNew = range?.logNumber !== logNumber || range.last !== index - 1;
@@ -46,7 +46,7 @@ export class LostEntries {
     return isNew;
   }
 
-  /** Notes that the log ends with this entry, although there may have been more. `isAlone`: no other node had this log. */
+  /** Records that the log ends with this entry, although there may have been more. `isAlone` means that no other node had this log. */
   noteEnd({ number: logNumber, lossesAtEnd }: SalvagedGroup, lastEntry: number, isAlone: boolean): void {
     let next = lastEntry + 1;
     for (const { path: file, offset, held, entry } of lossesAtEnd) {

@@ -1,12 +1,14 @@
 /**
  * Rebuilds damaged files of a data directory if their content follows from other files. All other damaged files stay unchanged,
- * and the node refuses to start with a remedy.
+ * and the node refuses to start, with an error that names a remedy.
  *
  * | file | rebuilt from | because |
  * |---|---|---|
- * | `node.json` | the configuration and the cluster map | the segments of the log contain the checksum of the incarnation that the map names |
+ * | `node.json` | the configuration and the cluster map | the segments of the log contain the checksum of the incarnation that
+ * the map names |
  * | `log.json` | `log.end` and the segments | `log.end` names the newest segment that was written to |
- * | `log.end` | the other nodes, which report what the log must hold (`log-repair.ts`), or for a single node the log, if it is intact | only one file is damaged at a time |
+ * | `log.end` | the other nodes, which report what the log must hold (`log-repair.ts`), or for a single node the log, if it is
+ * intact | only one file is damaged at a time |
  * | `starts.json` | nothing: the node counts as a copy | it waits until all others confirm that they know nothing newer |
  * | `cluster.json` | the checkpoint of group 0 | its log is no longer replayed on an older map |
  */
@@ -61,7 +63,7 @@ export function repairSmallFiles(options: SmallFilesOptions): void {
   const newest = asWhole(read('newest-map.json')) ?? asWhole(read('cluster.json'));
   rebuild('node.json', identityFrom(options, newest));
   const identity = asWhole(read('node.json'));
-  // The directory may belong to any node.
+  // Without a matching identity the directory may belong to another node, so nothing more is rebuilt.
   if (identity?.nodeId !== options.nodeId) return;
   if (read('cluster.json') === 'damaged') rebuild('cluster.json', checkpointedMap(options));
   rebuild('starts.json', {
@@ -130,7 +132,7 @@ function rebuildEnd(
   const owner = ownerTag(String(identity.incarnation));
   const salvage = new Salvage({ disk, directory: `${directory}/log`, owner, endPath });
   const salt = headerOf(disk, directory, last)?.salt;
-  // The missing end is the only loss, and every log without this file has it.
+  // The missing end must be the only loss. Salvage reports that one for every log without this file.
   if (salvage.losses.length !== 1 || salt === undefined) return;
   writeEndNote(disk, endPath, { segment: last, salt, sequence: salvage.reached.sequence }, syncsLater);
   logger.warn({ file: endPath }, 'the file was damaged, and has been rebuilt');

@@ -1,8 +1,8 @@
 /**
- * What the clients of a node notice: connections, durations and errors of their requests, by server; and the requests for each bucket. This is the one
- * place where they are counted. `/metrics` and the history of rates read it.
+ * Client-facing statistics of a node: connections, request durations and errors by server, and requests by bucket. This is the
+ * only place where they are counted. `/metrics` and the rate history read them.
  *
- * Invariant: all numbers but those of open connections only grow, so a reader can subtract an earlier state.
+ * Invariant: all counters except those of open connections only grow, so a reader can subtract an earlier state.
  */
 import { ERRORS, type ErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -11,12 +11,15 @@ import { Durations } from './durations.js';
 /** The servers for clients, named as in `listen`. */
 export const SERVER_NAMES = ['resp', 'http', 'grpc'] as const;
 
-/** A connection, as far as it is counted. */
+/** The part of a connection's interface that is needed to count it. */
 interface Closing {
   once(event: 'close', listener: () => void): unknown;
 }
 
-/** True: the cluster could not do what was asked. False: the request was wrong, or a cluster client learns which node leads its key. */
+/**
+ * Returns true if the cluster could not serve the request. Returns false if the request was invalid, or the error only redirects
+ * a cluster client to the leader of its key.
+ */
 export function isClusterFault(code: ErrorCode): boolean {
   const { http } = ERRORS[code];
   return http >= 500 && http !== 501 && code !== 'NOT_LEADER';
@@ -27,7 +30,7 @@ export class ServerTraffic {
   /** Requests that read or write keys. Others, such as PING and those of administrators, are not timed. */
   readonly reads = new Durations();
   readonly writes = new Durations();
-  /** Errors with which requests of all kinds were answered. */
+  /** Counts of the errors returned for requests of all kinds. */
   readonly errors = new Map<ErrorCode, number>();
   openConnections = 0;
   acceptedConnections = 0;
@@ -47,7 +50,7 @@ export class ServerTraffic {
   }
 
   fail(code: ErrorCode): void {
-    // An absent key is an answer.
+    // A missing key is a normal result, not an error.
     if (code === 'NOT_FOUND') return;
     this.errors.set(code, (this.errors.get(code) ?? 0) + 1);
   }
@@ -76,7 +79,7 @@ export class ClientTraffic {
   readonly http = new ServerTraffic();
   readonly grpc = new ServerTraffic();
   readonly #buckets = new Map<number, BucketTraffic>();
-  /** Most requests are for the same bucket as the one before. */
+  /** Caches the last lookup, since most requests are for the same bucket as the one before. */
   #latest = new BucketTraffic(-1);
 
   ofBucket(bucketId: number): BucketTraffic {
@@ -87,7 +90,8 @@ export class ClientTraffic {
   }
 
   #add(bucketId: number): BucketTraffic {
-    // Ids are not reused, so those of dropped buckets would gather. A bucket that still exists begins again at 0, as after a restart.
+    // Evict the oldest entry: ids are not reused, so dropped buckets would accumulate. An evicted bucket that still exists starts
+    // again at 0, as after a restart.
     const [oldest] = this.#buckets.keys();
     if (oldest !== undefined && this.#buckets.size >= LIMITS.maxBuckets) this.#buckets.delete(oldest);
     const traffic = new BucketTraffic(bucketId);

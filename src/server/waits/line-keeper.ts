@@ -1,10 +1,11 @@
 /**
- * The leader's part of waiting: it keeps the lines of its groups in memory, notices when their keys change, and gives turns. It never takes
- * an element, so a wrong or repeated turn costs only an attempt that gets nothing.
+ * The leader's side of blocking commands: it keeps the wait queues of its groups in memory, notices when their keys change, and
+ * wakes waiters. It never takes an element, so a spurious or repeated wake-up costs only an attempt that gets nothing.
  *
  * Invariants:
- * - a new waiter is confirmed as queued only after a read barrier, so its time-out may reply nil without asking the log;
- * - requests only change the lines. Notices leave at the end of a turn or in a tick, so this node's own waits may answer them at once.
+ * - a new waiter is confirmed as queued only after a read barrier, so its timeout may reply nil without consulting the log;
+ * - requests only change the queues. Notices are sent at the end of a loop iteration or in a tick, so this node's own waits may
+ *   respond to them at once.
  */
 import { DecodeError } from '../../base/bytes.js';
 import { placesOf } from '../../base/key-places.js';
@@ -16,9 +17,9 @@ import type { Joining, WaitNotice, WaitRequest } from './messages.js';
 import { RENEW_MS } from './wait.js';
 import type { WaitsHost } from './waits.js';
 
-/** How long a line waits for the report of a turn before it passes over that node. */
+/** How long a queue waits for the result of a wake-up before it skips that node. */
 const TURN_MS = 500;
-/** A waiter that its node has not renewed for this long is gone. */
+/** A waiter that its node has not renewed for this long is dropped. */
 const FORGOTTEN_MS = 3 * RENEW_MS;
 
 export interface AddressedNotice {
@@ -36,15 +37,15 @@ interface NodeWaiters {
 export class LineKeeper implements KeyListener {
   readonly #host: WaitsHost;
   readonly #nodes = new Map<NodeId, NodeWaiters>();
-  /** Lines by the token of their key, and by their name. */
+  /** Wait queues by the hash of their key, then by their name. */
   readonly #lines = new Map<number, Map<string, Line>>();
-  /** Lines to serve at the end of this turn. */
+  /** Queues to serve at the end of this loop iteration. */
   readonly #changed = new Set<Line>();
   #haveAllChanged = false;
-  /** Lines to serve after the next tick, because their slot could not be read. */
+  /** Queues to serve after the next tick, because their slot could not be read. */
   readonly #unread = new Set<Line>();
   readonly #trying = new Set<Waiter>();
-  /** New waiters of this turn. */
+  /** The waiters that have arrived in this loop iteration. */
   #arrived: Waiter[] = [];
   #notices: AddressedNotice[] = [];
   #nextTidyMs = 0;
@@ -70,7 +71,7 @@ export class LineKeeper implements KeyListener {
       if (waiter?.logNumber === logNumber) this.#remove(waiter);
       return;
     }
-    // Its slot has moved to another group that this node leads.
+    // The waiter's slot has moved to another group that this node leads.
     if (waiter !== undefined && waiter.logNumber !== logNumber) {
       this.#remove(waiter);
       waiter = undefined;
@@ -94,11 +95,11 @@ export class LineKeeper implements KeyListener {
     return known.waiters;
   }
 
-  /** Undefined: this node does not know the bucket yet. The waiter will ask again. */
+  /** Queues a waiter. Returns undefined if this node does not know the bucket yet; the waiter will retry. */
   #add(node: NodeId, logNumber: number, { number, bucketId, commandId, args }: Joining): Waiter | undefined {
     const bucket = this.#host.known.bucketsById.get(bucketId);
     if (bucket === undefined) return undefined;
-    // Copies, so that a long wait does not keep a whole frame in memory.
+    // Copy the arguments, so that a long wait does not keep a whole frame in memory.
     const waiting = commandById(commandId)?.waitingOf?.(args.map((word) => Buffer.from(word)));
     if (waiting === undefined) throw new DecodeError(`command ${commandId} cannot wait`);
     const waiter: Waiter = { node, number, logNumber, lines: new Set(), turn: undefined, heardAtMs: 0 };
@@ -135,7 +136,7 @@ export class LineKeeper implements KeyListener {
     for (const line of waiter.lines) this.#changed.add(line);
   }
 
-  /** Serves the lines that have changed, and returns the notices to send. */
+  /** Serves the queues that have changed, and returns the notices to send. */
   serve(): readonly AddressedNotice[] {
     if (this.#haveAllChanged) for (const token of this.#lines.keys()) this.keyChanged(token);
     this.#haveAllChanged = false;
@@ -161,7 +162,7 @@ export class LineKeeper implements KeyListener {
     return supply;
   }
 
-  /** The new waiters that find nothing share one read barrier for each log. */
+  /** Confirms the new waiters for which nothing is available. They share one read barrier per log. */
   #admitArrived(): void {
     const byLog = new Map<number, Waiter[]>();
     for (const waiter of this.#arrived) {
@@ -177,12 +178,12 @@ export class LineKeeper implements KeyListener {
           for (const waiter of waiters)
             if (this.#findsNothing(waiter)) this.#tell(waiter, { kind: 'queued', number: waiter.number });
         },
-        // Their nodes ask again.
+        // The waiters' nodes will retry.
         refused: () => {},
       });
   }
 
-  /** Returns whether a new waiter has to wait. It gets a turn at once if its command would fail, or if there is enough for all waiters. */
+  /** Returns whether a new waiter has to wait. It is woken at once if its command would fail, or if there is enough for all waiters. */
   #findsNothing(waiter: Waiter): boolean {
     if (waiter.turn !== undefined || waiter.lines.size === 0) return false;
     for (const line of waiter.lines) {
@@ -219,7 +220,7 @@ export class LineKeeper implements KeyListener {
         for (const line of waiter.lines) this.#changed.add(line);
       }
       if (!isDue) continue;
-      // The turn or its report may have been lost.
+      // The wake-up or its result may have been lost, so send it again.
       turn.dueMs = nowMs + TURN_MS;
       this.#tell(waiter, { kind: 'turn', number: waiter.number, demand: turn.line.demandOf(waiter) });
     }

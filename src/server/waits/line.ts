@@ -1,10 +1,10 @@
 /**
- * The clients that wait for the same elements of one key, in the order in which the leader got them.
+ * A wait queue: the clients that wait for the same elements of one key, in the order in which they reached the leader.
  *
  * Invariants:
- * - turns are given for no more elements than there are, so a push costs one attempt however many wait;
- * - the waiters that are called at one time belong to one node, whose route keeps their order. A waiter of another node is called when
- *   they have reported.
+ * - wake-ups are issued for no more elements than are available, so a push costs one attempt however many clients wait;
+ * - the waiters that are woken together belong to one node, whose route keeps their order. A waiter of another node is woken once
+ *   they have reported their results.
  */
 import type { NodeId } from '../../protocol/log-core.js';
 import type { CommandDefinition } from '../../store/command.js';
@@ -15,20 +15,20 @@ import { SLOT_MISSING, SLOT_MOVED } from '../../store/state-machine.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from '../../store/types.js';
 import type { Demand } from '../../store/waiting.js';
 
-/** A greater appetite counts as this one, so that sums are exact. */
+/** The cap on the number of elements that a waiter may request, so that sums are exact. */
 const MOST_APPETITE = 2 ** 32;
 
-/** Number of elements; `other-type`: the key holds something else; `unknown`: this replica cannot tell at present. */
+/** The number of available elements, `other-type` if the key has another type, or `unknown` if this replica cannot currently tell. */
 export type Supply = number | 'other-type' | 'unknown';
 
-/** The permission to run the command once. */
+/** A wake-up: the permission to run the command once. */
 export interface Turn {
   readonly line: Line;
-  /** False: the waiter has just come, and there is enough for it and all others. */
+  /** False if the waiter was woken on arrival, because there is enough for it and all others. */
   readonly isInOrder: boolean;
-  /** When the waiter is reminded, unless it has reported by then. */
+  /** When the wake-up is resent, unless the waiter has reported its result by then. */
   dueMs: number;
-  /** True: its node is slow or gone, so the line goes on without that node. */
+  /** Whether the waiter's node is slow or gone, so that the queue proceeds without that node. */
   isOverdue: boolean;
 }
 
@@ -51,11 +51,11 @@ export class Line {
   readonly name: string;
   readonly logNumber: number;
   readonly token: number;
-  /** The waiters with a turn for this line. */
+  /** The waiters that this queue has woken, and that have not reported yet. */
   readonly trying = new Set<Waiter>();
   readonly #bucketId: number;
   readonly #demand: Demand;
-  /** A read that replies with the supply. */
+  /** A read command that returns the number of available elements. */
   readonly #probe: CommandDefinition;
   readonly #places = new Map<Waiter, Place>();
   #appetite = 0;
@@ -98,10 +98,10 @@ export class Line {
     if (!machine.buckets.has(this.#bucketId)) return demand.supplyIn(CLOSED_KEY_SPACE);
     const reply = machine.read(this.#probe, this.#bucketId, [demand.key], machine.logTimeMs);
     if (typeof reply === 'number') return reply;
-    // An attempt settles whether the key is still there.
+    // Count one element, so that an attempt settles whether the key still exists.
     if (reply === CLOCK_BEHIND) return 1;
     if (reply === SLOT_MOVED || reply === SLOT_MISSING) return 'unknown';
-    // Every waiter gets any other error from its own attempt.
+    // For any other error, wake all waiters, so that each gets the error from its own attempt.
     return reply instanceof ErrorReply && reply.code === 'WRONG_TYPE'
       ? 'other-type'
       : Number.POSITIVE_INFINITY;
@@ -112,7 +112,7 @@ export class Line {
     return supply > this.#appetite - this.#placeOf(waiter).appetite;
   }
 
-  /** Returns the waiters to call now, in their order. */
+  /** Returns the waiters to wake now, in queue order. */
   next(supply: number): Waiter[] {
     const takes = this.#demand.appetite > 0;
     const overdueNodes = new Set<NodeId>();
@@ -130,7 +130,7 @@ export class Line {
       const { node, turn } = waiter;
       if (turn?.line === this || turn?.isOverdue === true || overdueNodes.has(node)) continue;
       if (turn !== undefined && !takes) continue;
-      // A waiter with a turn for another key keeps its place here until it has reported.
+      // A waiter that was woken for another key keeps its position here until it has reported.
       if (turn !== undefined || (calledNode ?? node) !== node) break;
       called.push(waiter);
       left -= appetite;

@@ -1,14 +1,14 @@
 /**
- * The messages between the node of a waiting client and the leader that keeps its line. Any of them may be lost or come twice. `number`
- * names a wait among those of its node's process.
+ * The messages between the node of a blocked client and the leader that owns its wait queue. Any of them may be lost or
+ * duplicated. `number` identifies a wait within its node's process.
  */
 import { buffer, type Codec, flag, listOf, variants, varint } from '../../base/codec.js';
 
-/** The wait gets in line, or keeps its place. After a turn it also says that the attempt got nothing. */
+/** Adds the wait to the queue, or renews its entry. After a wake-up it also reports that the attempt got nothing. */
 export interface Joining {
   readonly kind: 'join';
   readonly number: number;
-  /** True: no leader has confirmed yet that there is nothing for it. */
+  /** True until a leader has confirmed that nothing is available for the wait. */
   readonly isNew: boolean;
   readonly bucketId: number;
   readonly commandId: number;
@@ -17,7 +17,10 @@ export interface Joining {
 
 export type WaitRequest = Joining | { readonly kind: 'leave'; readonly number: number };
 
-/** `queued`: the wait has its place. `turn`: it may run its command, because there is something for its demand with this index. */
+/**
+ * `queued` confirms that the wait is in the queue. `turn` is a wake-up: the wait may run its command, because elements are
+ * available for its demand with this index.
+ */
 export type WaitNotice =
   | { readonly kind: 'queued'; readonly number: number }
   | { readonly kind: 'turn'; readonly number: number; readonly demand: number };

@@ -1,10 +1,10 @@
 /**
- * A command of a client of this node that waits for elements. It stands in line at the leader, and runs when it gets a turn, as an
- * ordinary request: through the log, and once, whichever leader fails meanwhile.
+ * A blocking command of a client of this node. It is queued at the leader and, when woken, runs as an ordinary request: through
+ * the log, and only once even if leaders fail meanwhile.
  *
  * Invariants:
- * - one attempt is in flight at most, and none begins after `end`;
- * - what an attempt has taken is always the reply, even when the wait was ended meanwhile;
+ * - at most one attempt is in flight, and none begins after `end`;
+ * - elements that an attempt has taken are always returned to the client, even if the wait was ended meanwhile;
  * - the request is completed once.
  */
 import type { Timer } from '../../env/env.js';
@@ -16,22 +16,22 @@ import type { Demand, Waiting } from '../../store/waiting.js';
 import type { WaitNotice } from './messages.js';
 import type { Waits } from './waits.js';
 
-/** How often a wait tells the leader that it is still there. */
+/** How often a wait renews its queue entry at the leader. */
 export const RENEW_MS = 10_000;
-/** A wait that the leader has not confirmed asks again after this time. */
+/** A wait that the leader has not confirmed retries after this time. */
 const ASK_AGAIN_MS = 300;
 
-/** A waiting command, as the servers for clients see it. */
+/** A blocked command, as the client servers see it. */
 export interface RunningWait {
-  /** True once it is in line, or has no leader to ask. */
+  /** True once the command is queued, or no leader is known. */
   readonly isBlocked: boolean;
   /** Ends the wait with this reply, unless an attempt in flight gets something. */
   end(reply: Reply): void;
-  /** Like `end`, but a command that has not blocked yet still gets what is there. */
+  /** Like `end`, but a command that has not blocked yet still gets the elements that are available. */
   hurry(reply: Reply): void;
 }
 
-/** The leader that keeps a line. */
+/** The leader that owns a wait queue. */
 export interface Keeper {
   readonly node: NodeId;
   readonly logNumber: number;
@@ -47,17 +47,17 @@ export class Wait implements RunningWait {
   #args: readonly Buffer[];
   #waiting: Waiting;
   #keeper: Keeper | undefined;
-  /** True until a leader has confirmed that there is nothing. */
+  /** True until a leader has confirmed that nothing is available. */
   #isNew = true;
   #nextJoinMs = 0;
   #timer: Timer | undefined;
   #isTimeOver = false;
   #isTrying = false;
-  /** The reply if the attempt in flight, or the leader's first look, finds nothing. */
+  /** The reply to send if the attempt in flight, or the leader's first check, finds nothing. */
   #lastReply: Reply | undefined;
   #isDone = false;
 
-  /** `route` takes the attempts. */
+  /** Attempts are submitted to `route`. */
   constructor(waits: Waits, route: Route, number: number, request: Request, slot: number, waiting: Waiting) {
     this.#waits = waits;
     this.#route = route;
@@ -89,7 +89,7 @@ export class Wait implements RunningWait {
   #timeOut(): void {
     this.#isTimeOver = true;
     if (this.#isTrying) return;
-    // The time-out may be shorter than the way to the leader.
+    // The timeout may be shorter than the round trip to the leader, so an unconfirmed wait makes one attempt first.
     if (this.#isNew) this.#attempt(undefined);
     else this.#finish(NULL_ARRAY);
   }
@@ -144,7 +144,7 @@ export class Wait implements RunningWait {
     }
   }
 
-  /** Runs the command for the demand that has woken it. Without one it runs as the client has sent it. */
+  /** Runs the command for the demand that it was woken for. Without a demand, it runs as the client sent it. */
   #attempt(demand: Demand | undefined): void {
     const { definition } = this.request;
     if (demand === undefined) {

@@ -1,6 +1,6 @@
 /**
- * Commands that wait for elements (docs/decisions/waiting-outside-the-log.md). The node of the client keeps the command (`wait.ts`), and the
- * leader of its group keeps the line (`line-keeper.ts`). This part has both for one node, and carries their messages.
+ * Blocking commands (docs/decisions/waiting-outside-the-log.md). The client's node holds the command (`wait.ts`), and the leader
+ * of its group holds the wait queue (`line-keeper.ts`). This part plays both roles for one node, and carries their messages.
  */
 import { decode, encode } from '../../base/codec.js';
 import { placesOf } from '../../base/key-places.js';
@@ -23,9 +23,9 @@ import { LineKeeper } from './line-keeper.js';
 import { type WaitNotice, type WaitRequest, waitNotice, waitRequest } from './messages.js';
 import { type Keeper, type RunningWait, Wait } from './wait.js';
 
-/** How often the waits are checked for messages that they have to repeat. */
+/** How often the waits are checked for messages that they have to resend. */
 const FOLLOW_MS = 100;
-/** Memory for a word of a waiting command besides its bytes, at its node and at the leader. */
+/** The memory overhead of each argument of a blocked command, at its node and at the leader. */
 const WORD_BYTES = 256;
 
 const TOO_MANY = ErrorReply.of('OVERLOADED', 'too many commands wait at this node');
@@ -63,16 +63,16 @@ export class Waits implements MessageReceiver, TurnParticipant {
     this.#keeper = new LineKeeper(host);
     host.pump.invite(this);
     host.leaders.onChange((logNumber) => {
-      // Later, because a wait may end, and the replica is in the middle of its work.
+      // Deferred, because a wait may end, and the replica is in the middle of its work.
       if (this.#waits.size > 0) host.clock.defer(() => this.#follow(logNumber));
     });
   }
 
-  /** See `NodeServer.wait`. `route` takes the attempts, and commands that cannot wait. */
+  /** See `NodeServer.wait`. Attempts, and commands that cannot block, are submitted to `route`. */
   open(asked: Request, route: Route): RunningWait | undefined {
     const { definition, bucket, completion } = asked;
     const slot = slotOfKeys(placesOf(bucket), definition, asked.args);
-    // Copies, so that a long wait does not keep all that was read with it in memory.
+    // Copy the arguments, so that a long wait does not keep the whole read buffer in memory.
     const request = { ...asked, args: asked.args.map((word) => Buffer.from(word)) };
     const mayWait = slot >= 0 && replicationOf(bucket).linearizable;
     const waiting = mayWait ? definition.waitingOf?.(request.args) : undefined;
@@ -93,7 +93,7 @@ export class Waits implements MessageReceiver, TurnParticipant {
     this.#sizeBytes -= sizeOf(request);
   }
 
-  /** Undefined: no leader is known. */
+  /** Returns the leader that owns the wait's queue, or undefined if no leader is known. */
   keeperOf({ slot, request }: Wait): Keeper | undefined {
     const { known, logs, leaders } = this.host;
     const group = known.current?.slotOwners[slot];

@@ -1,4 +1,4 @@
-/** The messages by which a node follows the changes of a bucket in a group: a question, and its answer. */
+/** The request and response by which a node follows the changes of a bucket in a group. */
 import {
   type Codec,
   decode,
@@ -17,36 +17,45 @@ import type { Change } from '../../store/feed/change-history.js';
 import type { PresentRecords } from '../../store/feed/present-records.js';
 
 export interface FeedQuestion {
-  /** 0: nothing is asked. The member only keeps the history, because it may be asked when another one is away. */
+  /**
+   * The request id, or 0 for a keep-alive: the member then only retains the history, because it may be needed when another member
+   * is down.
+   */
   readonly number: number;
   readonly bucketId: number;
-  /** Undefined: the reader begins, and wants to know the present position. */
+  /** The position to read after. Undefined if the reader is starting, and wants the current position. */
   readonly after: LogPosition | undefined;
-  /** Wants the present records from this token on. */
+  /** If set, requests snapshot records from this key hash on. */
   readonly recordsFrom: number | undefined;
-  /** How long the answer may wait for a change. */
+  /** How long the member may delay the response while it waits for a change. */
   readonly waitMs: number;
-  /** The answer must have everything that was acknowledged before the question. One that begins always has it. */
+  /**
+   * Whether the response must include everything that was acknowledged before the request. The response to a starting reader
+   * always does.
+   */
   readonly seeksPresent: boolean;
-  /** The number of an earlier question that needs no answer any more; 0: none. */
+  /** The number of an earlier request that this one cancels, or 0. */
   readonly replaces: number;
 }
 
-/** `gone`: the replica does not have all changes after the position. `refused`: it cannot answer at present. */
+/** `gone` means that the replica does not have all changes after the position, `refused` that it cannot serve the request now. */
 const OUTCOMES = ['read', 'gone', 'refused'] as const;
 
 export interface FeedAnswer {
   readonly number: number;
   readonly outcome: (typeof OUTCOMES)[number];
-  /** With `gone`: the end of the reader's term if the reader is beyond it, or else zeros. */
+  /** The position that was read up to. With `gone`, it is the end of the reader's term if the reader is beyond that, or else zeros. */
   readonly position: LogPosition;
-  /** The group owns slots. */
+  /** Whether the group owns any slots. */
   readonly ownsSlots: boolean;
-  /** False: there were more changes than fit. With `gone`, true: the bucket was emptied, so no member can continue. */
+  /**
+   * False if there were more changes than fit in the response. With `gone`, true means that the bucket was emptied, so no member
+   * can continue.
+   */
   readonly isComplete: boolean;
   readonly adoptions: readonly Adoption[];
   readonly changes: readonly Change[];
-  /** As of the position. Undefined: there are further changes before it, or the replica does not have the slot. */
+  /** Snapshot records as of `position`. Undefined if more changes must be read first, or the replica does not have the slot. */
   readonly present: PresentRecords | undefined;
 }
 

@@ -1,16 +1,16 @@
 /**
- * Follows the changes of one bucket in all groups, from a position on or from now on. It asks one member of each group at a time, and
- * does no I/O itself.
+ * Follows the changes of one bucket in all groups, from a position or from now on. It queries one member of each group at a time,
+ * and does no I/O itself.
  *
- * The order is exact for each slot, also when it moves: what the new group says of it is held back until the former group's changes
- * have been read (`Adoption`).
+ * The order is exact for each slot, even across a migration: the target group's changes of the slot are held back until the
+ * source group's have been read (`Adoption`).
  *
- * When a group's history does not reach back to the position, the reader is told to begin again, and gets the present state. It is read
- * in the order of tokens. A change counts from the moment at which its token has been read; the answer with the records also has all
+ * When a group's history does not reach back to the position, the reader is reset, and gets a snapshot, which is read in key hash
+ * order. A change is delivered only once the snapshot has passed its key hash. A response with snapshot records also has all
  * changes before them, so none is missed and none comes twice.
  *
- * A question usually waits for a change, and so does not tell whether there is one that this node has not heard of. A reader that has to know it begins a
- * search (`seek`).
+ * A request is usually a long poll, so silence does not show that there is no change this node has not heard of. A reader that
+ * needs to be sure starts a sync (`seek`).
  */
 import { TOKEN_END } from '../../base/slots.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -19,33 +19,36 @@ import { type Change, keepLastPerKey } from '../../store/feed/change-history.js'
 import type { FeedAnswer, FeedQuestion } from './feed-codec.js';
 import { versionIn, type WatchPosition } from './position.js';
 
-/** How long a question waits for a change. */
+/** How long a long poll waits for a change. */
 const WAIT_MS = 3000;
-/** A member that has not answered by then is not asked again at once. */
+/** The response timeout. After it, another member is tried first. */
 const TIMEOUT_MS = 1500;
-/** The timeout doubles this often when members do not answer in time, as happens with large values. */
+/** How many times the timeout doubles when members do not respond in time, as happens with large values. */
 const MAX_BACKOFFS = 2;
-/** How long a member that cannot be reached is awaited when the others lack the changes. */
+/** How long to wait for an unreachable member when the others lack the changes. */
 const ABSENT_MEMBER_MS = 5000;
 /** The position before the first entry of a log. */
 const ORIGIN: LogPosition = { term: 0, version: 0 };
 const PAUSE_MS = 30;
-/** For the changes of a group whose slots have moved, if that group answers without them. After that the reader begins again. */
+/**
+ * How long to wait for the changes of a migration's source group, if that group responds without them. After that the reader is
+ * reset.
+ */
 const LONGEST_HOLD_MS = 10_000;
 
 /** The cluster, as a follower sees it. */
 export interface FollowedGroups {
   /** Monotonic time. */
   readonly nowMs: number;
-  /** Groups with keys. */
+  /** Returns the ids of the groups that hold keys. */
   groups(): readonly number[];
-  /** Groups from this id on are newer than this node's map. Undefined: ids may be used again. */
+  /** Groups from this id on are newer than this node's map. Undefined if ids may be reused. */
   readonly nextGroup: number | undefined;
   ownerOf(token: number): number;
   countMembers(group: number): number;
-  /** Members that can be asked now. The first one is preferred. */
+  /** Returns the members that can be queried now. The first one is preferred. */
   membersOf(group: number): readonly NodeId[];
-  /** `answered` is called later, or never. Returns the number of the question. */
+  /** Sends a request and returns its number. `answered` is called later, or never. */
   ask(
     node: NodeId,
     group: number,
@@ -55,19 +58,19 @@ export interface FollowedGroups {
 }
 
 export interface FeedReader {
-  /** True: the reader takes nothing at present. It calls `goOn` when it does. */
+  /** Backpressure: true while the reader accepts nothing. It calls `goOn` when it is ready again. */
   readonly isFull: boolean;
   /** The reader's state depends on nothing after this position, although it has read further. */
   readonly basis?: WatchPosition | undefined;
-  /** Returns whether the reader cannot go on without the value of this change. */
+  /** Returns whether the reader cannot continue without the value of this change. */
   needsValue?(change: Change): boolean;
-  /** The follower knows its position. Changes from now on follow. */
+  /** Called once the follower knows its position. Changes from now on follow. */
   begun(): void;
-  /** What the reader knows does not count any more, and the present state follows. */
+  /** The reader must drop its state; a snapshot follows. */
   reset(): void;
-  /** The changes of one transaction, or records of the present state. */
+  /** Delivers the changes of one transaction, or snapshot records. */
   changed(changes: readonly Change[], group: number): void;
-  /** The position may have changed. */
+  /** Called when the position may have changed. */
   moved(): void;
 }
 
@@ -75,39 +78,39 @@ interface Asked {
   readonly node: NodeId;
   readonly untilMs: number;
   readonly waits: boolean;
-  /** The answer has everything that was acknowledged before this search; 0: it may lack some. */
+  /** The sync that the response satisfies: it has everything acknowledged before that sync. 0 if it may lack some. */
   readonly search: number;
   number: number;
 }
 
-/** What is known of one group. */
+/** The follower's state for one group. */
 class GroupCursor {
   readonly group: number;
-  /** Undefined: the group has not said yet where its log is. */
+  /** Undefined until the group has reported its log position. */
   position: LogPosition | undefined;
   asked: Asked | undefined;
-  /** The number of a question whose answer is not awaited any more. */
+  /** The number of a request whose response is no longer awaited. */
   replaced = 0;
-  /** Everything that was acknowledged before this search has been read. */
+  /** The latest completed sync: everything acknowledged before it has been read. */
   present = 0;
-  /** What is left of an answer. */
+  /** The response that is being delivered, until it has been consumed. */
   answer: FeedAnswer | undefined;
-  /** `present`, once the answer has been read. */
+  /** The value that `present` takes once the response has been consumed. */
   answerPresent = 0;
   change = 0;
   adoption = 0;
   record = 0;
-  /** Others wait for changes of this group that it should have. */
+  /** Whether other groups wait for changes that this group should already have, so that its next request must not long-poll. */
   isHurried = false;
   heldSinceMs: number | undefined;
   notBeforeMs = 0;
   attempts = 0;
   timeouts = 0;
-  /** When a member last said that it has nothing more. */
+  /** When a member last reported that it has no more changes. */
   completeAtMs = 0;
   /** Members whose histories do not reach back to the position. */
   readonly gone = new Set<NodeId>();
-  /** Since when all members that can be reached are among them. */
+  /** Since when all reachable members have been in `gone`. */
   goneSinceMs: number | undefined;
 
   constructor(group: number, position: LogPosition | undefined) {
@@ -120,18 +123,18 @@ export class FeedFollower {
   readonly #groups: FollowedGroups;
   readonly #reader: FeedReader;
   readonly #cursors = new Map<number, GroupCursor>();
-  /** How far groups were read that the map no longer has. */
+  /** The versions up to which groups were read that are no longer in the map. */
   readonly #former = new Map<number, number>();
-  /** The present state has been read up to here. */
+  /** The key hash up to which the snapshot has been read. */
   #readTo: number;
   #isBegun: boolean;
-  /** The present state follows when the follower has begun. */
+  /** Whether a reset and a snapshot follow once the follower has begun. */
   #resets = false;
   #isClosed = false;
   #isWorking = false;
   #searches = 0;
 
-  /** `after`: undefined for now, `beginning` for the present state first. */
+  /** `after` is the position to resume from, undefined to start now, or `beginning` to start with a snapshot. */
   constructor(groups: FollowedGroups, reader: FeedReader, after: WatchPosition | 'beginning' | undefined) {
     this.#groups = groups;
     this.#reader = reader;
@@ -152,12 +155,12 @@ export class FeedFollower {
     return { groups, readTo: this.#readTo };
   }
 
-  /** Begins a search for everything that was acknowledged before now, with the next `goOn`. Returns its number. */
+  /** Requests a sync, which reads everything acknowledged before now, starting with the next `goOn`. Returns its number. */
   seek(): number {
     return ++this.#searches;
   }
 
-  /** The last search whose result has been read. */
+  /** The number of the latest sync that has completed. */
   get found(): number {
     if (!this.#isBegun || this.#readTo < TOKEN_END) return 0;
     let found = this.#searches;
@@ -165,7 +168,7 @@ export class FeedFollower {
     return found;
   }
 
-  /** Returns whether every group has a question, so that nothing depends on the next ticks. */
+  /** Returns whether every group has a request in flight, so that nothing depends on the next ticks. */
   get isAtRest(): boolean {
     return [...this.#cursors.values()].every(({ asked }) => asked !== undefined);
   }
@@ -191,7 +194,7 @@ export class FeedFollower {
     }
   }
 
-  /** Asks another member when this one cannot be heard, or is no longer the preferred one. */
+  /** Abandons the request in flight when its member has timed out, is unreachable, or is no longer the preferred one. */
   #checkMember(cursor: GroupCursor): void {
     const { asked } = cursor;
     const { nowMs } = this.#groups;
@@ -205,7 +208,7 @@ export class FeedFollower {
     cursor.timeouts++;
   }
 
-  /** Reads what has been answered, and asks for more. */
+  /** Delivers the responses that have arrived, and requests more. */
   goOn(): void {
     // The reader may call back while it gets changes.
     if (this.#isWorking || this.#isClosed) return;
@@ -221,7 +224,7 @@ export class FeedFollower {
     if (!this.#isClosed) for (const cursor of this.#cursors.values()) this.#ask(cursor);
   }
 
-  /** Begins once all groups have said where they are, and none is behind slots that it has given away. */
+  /** Begins once all groups have reported their positions, and no source group's position is before one of its slot migrations. */
   #begin(): void {
     const cursors = [...this.#cursors.values()];
     if (cursors.length === 0 || cursors.some(({ answer }) => answer === undefined)) return;
@@ -247,7 +250,7 @@ export class FeedFollower {
     this.#resets = false;
   }
 
-  /** The position is lost: the present state follows. */
+  /** Starts over with a snapshot, because the position is lost. */
   #restart(): void {
     this.#isBegun = false;
     this.#resets = true;
@@ -255,7 +258,7 @@ export class FeedFollower {
     this.#former.clear();
   }
 
-  /** Passes on what it can of an answer. Returns whether that was anything. */
+  /** Delivers as much of a response as possible. Returns whether it made progress. */
   #read(cursor: GroupCursor, answer: FeedAnswer): boolean {
     if (cursor.position === undefined) {
       this.#addGroup(cursor, answer);
@@ -267,7 +270,7 @@ export class FeedFollower {
       const change = answer.changes[cursor.change];
       if (adoption !== undefined && adoption.version < (change?.version ?? Number.POSITIVE_INFINITY)) {
         const { term } = answer.position;
-        // Others may wait for exactly this.
+        // Advance to just before the import, since other groups may be waiting for exactly this position.
         if (adoption.version - 1 > cursor.position.version) {
           cursor.position = { term, version: adoption.version - 1 };
           hasMoved = true;
@@ -281,7 +284,7 @@ export class FeedFollower {
     return hasMoved;
   }
 
-  /** Starts to follow a group that is newer than the position. If it has had slots, all of its changes are news. */
+  /** Starts to follow a group that is newer than the position. If it has had slots, all of its changes are new to the reader. */
   #addGroup(cursor: GroupCursor, answer: FeedAnswer): void {
     if (!answer.ownsSlots && answer.adoptions.length === 0) {
       cursor.position = answer.position;
@@ -302,12 +305,12 @@ export class FeedFollower {
     const first = cursor.change;
     while (changes[cursor.change]?.version === version) cursor.change++;
     cursor.position = { term: position.term, version };
-    // Other keys will be read with this change.
+    // Keys that the snapshot has not reached yet are skipped: their records will include this change.
     const read = changes.slice(first, cursor.change).filter(({ token }) => token < this.#readTo);
     if (read.length > 0) this.#reader.changed(keepLastPerKey(read), cursor.group);
   }
 
-  /** Returns whether the answer has been read as a whole. */
+  /** Delivers the snapshot records of a response. Returns whether the response has been consumed completely. */
   #readRecords(cursor: GroupCursor, { present, position }: FeedAnswer): boolean {
     cursor.position = position;
     const records = present?.records ?? [];
@@ -324,13 +327,13 @@ export class FeedFollower {
     return true;
   }
 
-  /** The answer has been read as a whole. */
+  /** Marks the response as consumed. */
   #finish(cursor: GroupCursor): void {
     cursor.answer = undefined;
     cursor.present = Math.max(cursor.present, cursor.answerPresent);
   }
 
-  /** Returns whether the changes of a slot before it came to this group have been read. */
+  /** Returns whether the source group's changes from before a slot's migration to this group have been read. */
   #mayPass(cursor: GroupCursor, { giver, givenVersion }: Adoption): boolean {
     const { nowMs } = this.#groups;
     const from = this.#cursors.get(giver);
@@ -347,7 +350,10 @@ export class FeedFollower {
     return false;
   }
 
-  /** A source group that is slow or out of reach is awaited. One that is gone, lacks the changes or waits itself is not. */
+  /**
+   * Returns whether to stop waiting for a source group. One that is slow or unreachable is awaited. One that is gone, lacks the
+   * changes or is itself held back is not.
+   */
   #isHoldHopeless(source: number, heldSinceMs: number): boolean {
     const { nowMs, nextGroup = Number.POSITIVE_INFINITY } = this.#groups;
     const from = this.#cursors.get(source);
@@ -402,7 +408,7 @@ export class FeedFollower {
     });
   }
 
-  /** Returns whether a late answer continues where the cursor still is. A large value may take longer than any timeout. */
+  /** Returns whether a late response continues from where the cursor still is. A large value may take longer than any timeout. */
   #isStillUseful(
     cursor: GroupCursor,
     { after, recordsFrom }: Pick<FeedQuestion, 'after' | 'recordsFrom'>,
@@ -422,7 +428,7 @@ export class FeedFollower {
     );
   }
 
-  /** The member cannot continue from the cursor's position. */
+  /** Handles a member that cannot continue from the cursor's position. */
   #handleGone(cursor: GroupCursor, node: NodeId, { outcome, position, isComplete }: FeedAnswer): void {
     const { basis } = this.#reader;
     const hasDiverged = outcome === 'gone' && position.version > 0;

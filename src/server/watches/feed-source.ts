@@ -1,8 +1,10 @@
 /**
- * Answers nodes that follow the changes of a bucket, this node included, from the histories of its replicas. A question without
- * changes waits, so that the reader learns of the next one at once. The reader keeps its position, and nothing is queued for it here.
+ * Serves the nodes that follow the changes of a bucket, this node included, from the histories of its replicas. A request for
+ * which there are no changes is held (a long poll), so that the reader learns of the next one at once. The reader keeps its own
+ * position, and nothing is queued for it here.
  *
- * A reader begins behind everything that was acknowledged before, as a linearizable read would, and can ask for as much later.
+ * A reader starts after everything that was acknowledged before, as a linearizable read would, and can request the same guarantee
+ * later.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
@@ -16,10 +18,10 @@ import { HistoryBudget } from '../../store/feed/history-budget.js';
 import type { FindValue } from '../../store/feed/large-values.js';
 import type { FeedAnswer, FeedQuestion } from './feed-codec.js';
 
-/** A watcher that was away for less finds its position again. */
+/** How long history is kept. A watcher that was disconnected for less than this can resume from its position. */
 const KEPT_MS = 300_000;
 const AGE_EVERY_MS = 1000;
-/** A waiting reader learns after this time that the log has gone on. With a recent position it can continue at a new member. */
+/** After this time a waiting reader is told that the log has advanced. With a recent position it can resume at a new member. */
 const PROGRESS_MS = 200;
 
 export function toRejection(number: number, outcome: 'gone' | 'refused'): FeedAnswer {
@@ -78,7 +80,7 @@ interface Waiting {
 
 export class FeedSource {
   readonly #logs: ReplicatedLogs;
-  /** By the node that asks, and the number of its question. */
+  /** Held requests, by the requesting node and the request number. */
   readonly #waiting = new Map<string, Waiting>();
   readonly #level: NodeLevel;
   readonly #budget: HistoryBudget;
@@ -182,7 +184,7 @@ export class FeedSource {
     };
   }
 
-  /** Answers the questions for which there are changes, at the end of a turn. */
+  /** Responds to the held requests for which there are changes. Called at the end of a loop iteration. */
   look(): void {
     for (const [name, waiting] of this.#waiting) {
       const { logNumber, question } = waiting;
@@ -209,7 +211,7 @@ export class FeedSource {
       if (machine.feed.isKept && isMember && isReady) machine.feed.age(nowMs - KEPT_MS);
   }
 
-  /** Forgets the questions of a reader whose process has ended. */
+  /** Drops the requests of a reader whose process has ended. */
   forget(node: NodeId): void {
     for (const name of this.#waiting.keys()) if (name.startsWith(`${node} `)) this.#waiting.delete(name);
   }

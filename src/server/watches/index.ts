@@ -1,6 +1,6 @@
 /**
- * Watches of this node's clients on the changes of linearizable buckets. Groups keep the changes (`store/feed`), any member tells them
- * (`feed-source.ts`), and the client's node brings those of all groups together (`feed-follower.ts`).
+ * Watches of this node's clients on the changes of linearizable buckets. Groups keep the changes (`store/feed`), any member
+ * serves them (`feed-source.ts`), and the client's node merges those of all groups (`feed-follower.ts`).
  */
 import { decode, encode } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
@@ -33,9 +33,9 @@ import { WatchedBucket } from './watched-bucket.js';
 
 /** How often all members of the groups are asked to keep the histories of watched buckets. */
 const KEEP_EVERY_MS = 10_000;
-/** How long a bucket without watchers is still followed, since clients ask again and again. */
+/** How long a bucket without watchers is still followed, since clients poll repeatedly. */
 const LINGER_MS = 5000;
-/** An answer that has not come by then is not expected any more. One with a large value may take long. */
+/** A response that has not arrived by then is no longer expected. One with a large value may take long. */
 const FORGOTTEN_MS = 60_000;
 
 export interface WatchesHost {
@@ -53,7 +53,7 @@ interface Asked {
   readonly untilMs: number;
 }
 
-/** Throws NOT_SUPPORTED. */
+/** Throws NOT_SUPPORTED for an eventual bucket. */
 export function checkWatchable(bucket: BucketDescription): void {
   if (replicationOf(bucket).linearizable) return;
   throw new QuoinError(
@@ -84,7 +84,7 @@ class BucketGroups implements FollowedGroups {
 
   get nextGroup(): number | undefined {
     const map = this.#watches.host.known.current;
-    // A store that has had more shards gives their ids to new ones.
+    // A store that once had more shards reuses their ids for new ones.
     if (map === undefined || map.shardCounts !== undefined) return undefined;
     return Math.max(map.arrangement?.nextGroup ?? 0, ...map.groups.map(({ id }) => id + 1));
   }
@@ -126,7 +126,7 @@ class BucketGroups implements FollowedGroups {
     return this.#watches.host.logs.logOf(group, this.#bucket.replication);
   }
 
-  /** Any member may be the next one that is asked. */
+  /** Tells all members to keep the bucket's history, since any of them may be queried next. */
   keep(): void {
     const question = {
       after: undefined,
@@ -145,7 +145,7 @@ export class Watches implements MessageReceiver, TurnParticipant {
   readonly messageKinds = [MESSAGE.changesWanted, MESSAGE.changesGiven];
   readonly host: WatchesHost;
   readonly #source: FeedSource;
-  /** By number of the bucket. */
+  /** By bucket id. */
   readonly #buckets = new Map<number, { readonly bucket: WatchedBucket; readonly groups: BucketGroups }>();
   readonly #asked = new Map<number, Asked>();
   #questions: number;
@@ -179,7 +179,7 @@ export class Watches implements MessageReceiver, TurnParticipant {
     return bucket;
   }
 
-  /** Without `answered` the member only keeps the history. Returns the number of the question. */
+  /** Sends a request and returns its number. Without `answered`, the member only keeps the history. */
   ask(
     node: NodeId,
     logNumber: number,
@@ -213,7 +213,7 @@ export class Watches implements MessageReceiver, TurnParticipant {
       return;
     }
     this.#source.ask(from, logNumber, decode(feedQuestion, body), clock.monotonicMs(), (answer) => {
-      // Changes must leave room in the queue for the messages of the logs.
+      // Changes must leave space in the send queue for log replication messages.
       const isQueueFull = peers.queuedBytes(from) > LIMITS.maxPeerAnswerBytes;
       const bytes = encodeAnswer(isQueueFull ? toRejection(answer.number, 'refused') : answer, level.inUse);
       if (bytes.length > LIMITS.maxFrameBytes)

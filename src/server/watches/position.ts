@@ -1,6 +1,7 @@
 /**
- * The position of a watcher: for each group what has been read of its log, and how far the present state has been read after a reset.
- * As text it is opaque and fits into a URL. It names the cluster and the bucket, so that a position of others is not mistaken for one.
+ * The position of a watcher: how far each group's log has been read, and how far the snapshot has been read after a reset. Its
+ * text form is opaque and URL-safe. It names the cluster and the bucket, so that a position from another cluster or bucket is
+ * recognized.
  */
 import { ByteReader, DecodeError } from '../../base/bytes.js';
 import { type Codec, encode, listOf, record, u8, u32, varint } from '../../base/codec.js';
@@ -9,7 +10,7 @@ import { hash32, TOKEN_END } from '../../base/slots.js';
 import type { LogPosition } from '../../store/feed/change-feed.js';
 
 const FORMAT = 1;
-/** A watcher that begins here gets the present state first. */
+/** A watcher that starts at this position gets a snapshot first. */
 const BEGINNING = '0';
 const BASE64URL = /^[\w-]+$/;
 
@@ -19,7 +20,7 @@ export interface GroupPosition extends LogPosition {
 
 export interface WatchPosition {
   readonly groups: readonly GroupPosition[];
-  /** The present state has been read up to this token; `TOKEN_END`: as a whole, or it was not needed. */
+  /** The key hash up to which the snapshot has been read. `TOKEN_END` if it is complete or was not needed. */
   readonly readTo: number;
 }
 
@@ -27,12 +28,12 @@ function inGroup({ groups }: WatchPosition, group: number): GroupPosition | unde
   return groups.find((known) => known.group === group);
 }
 
-/** Returns what has been read of a group; -1: nothing. */
+/** Returns the version up to which a group has been read, or -1 if the position lacks the group. */
 export function versionIn(position: WatchPosition, group: number): number {
   return inGroup(position, group)?.version ?? -1;
 }
 
-/** Returns whether everything that one position has read has been read at the other one, too. */
+/** Returns whether `position` is at or beyond `other`, in every group and in the snapshot. */
 export function hasReached(position: WatchPosition, other: WatchPosition): boolean {
   return (
     position.readTo >= other.readTo &&
@@ -45,25 +46,25 @@ export function areInSameTerms(position: WatchPosition, other: WatchPosition): b
   return other.groups.every(({ group, term }) => inGroup(position, group)?.term === term);
 }
 
-/** Returns what a reader at this position has not reached yet; undefined: nothing is left. */
+/** Returns the groups of `floor` that a reader at `position` has not reached yet, or undefined if there are none. */
 export function leftOf(floor: WatchPosition, position: WatchPosition): WatchPosition | undefined {
   const groups = floor.groups.filter(({ group, version }) => versionIn(position, group) < version);
   if (groups.length === floor.groups.length) return floor;
   return groups.length === 0 ? undefined : { ...floor, groups };
 }
 
-/** Returns whether a group has another term than in the floor, so that other changes may lead to it. */
+/** Returns whether a group is in another term than in `floor`, so that the changes before it may differ. */
 export function isInDoubt(floor: WatchPosition, position: WatchPosition): boolean {
   return floor.groups.some(({ group, term }) => (inGroup(position, group)?.term ?? term) !== term);
 }
 
-/** Returns the position of a reader who has been at one position and at the floor, which a group has not reached. */
+/** Returns `position` with the groups that are still behind `floor` advanced to it. */
 export function furthest(position: WatchPosition, floor: WatchPosition): WatchPosition {
   const groups = position.groups.map((known) => inGroup(floor, known.group) ?? known);
   return { groups, readTo: position.readTo };
 }
 
-/** Returns the position before an event, where groups of the floor are as there. */
+/** Returns the position just before an event, with the groups of `floor` taken from `floor`. */
 export function positionBefore(
   event: { readonly position: WatchPosition; readonly group: number; readonly version: number },
   floor: WatchPosition,
@@ -89,11 +90,11 @@ const sentPosition: Codec<SentPosition> = record({
   groups: listOf(record<GroupPosition>({ group: varint, term: varint, version: varint })),
 });
 
-/** Positions of one bucket as text. */
+/** Encodes and decodes the positions of one bucket as text. */
 export class PositionTexts {
   readonly #cluster: number;
   readonly #bucketId: number;
-  /** Many watchers ask for the same one. */
+  /** Caches the last encoding, since many watchers need the same one. */
   #last: { readonly position: WatchPosition; readonly text: string } | undefined;
 
   constructor(clusterId: string, bucketId: number) {
@@ -109,7 +110,7 @@ export class PositionTexts {
     return this.#last.text;
   }
 
-  /** Returns undefined when the watcher must begin with the present state. Throws WRONG_ARGUMENTS. */
+  /** Parses a position. Returns undefined when the watcher must start with a snapshot. Throws WRONG_ARGUMENTS. */
   read(text: string): WatchPosition | undefined {
     if (text === BEGINNING) return undefined;
     try {

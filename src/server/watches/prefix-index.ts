@@ -27,7 +27,7 @@ export class PrefixIndex<Watcher extends { readonly prefix: string }> {
     if (sameLength!.size === 0) this.#byLength.delete(prefix.length);
   }
 
-  /** `key`: as a latin-1 string, as prefixes are. */
+  /** Yields the watchers whose prefix matches `key`, which is a latin-1 string like the prefixes. */
   *of(key: string): Iterable<Watcher> {
     for (const [length, sameLength] of this.#byLength)
       if (length <= key.length) yield* sameLength.get(key.slice(0, length)) ?? [];

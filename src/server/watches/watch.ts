@@ -1,10 +1,11 @@
 /**
- * One watcher of a bucket. It gets changes from what its node follows for all watchers (`watched-bucket.ts`). When it begins at an
- * earlier position, or takes its events too slowly, it reads on by itself (`feed-follower.ts`) until it has caught up.
+ * One watcher of a bucket. Normally it is live: it gets changes from the follower that its node shares among all watchers
+ * (`watched-bucket.ts`). When it starts at an earlier position, or takes its events too slowly, it reads with a follower of its
+ * own (`feed-follower.ts`) until it has caught up.
  *
- * Invariant: events follow each other without a gap or a repeat. What others are told while this watcher catches up is kept in `#ahead`,
- * from the position `#joinsAt` on. Once the watcher has read up to there by itself, it goes on with the others, and leaves out what it has
- * read already (`#floor`).
+ * Invariant: events follow each other without gaps or duplicates. While this watcher catches up, the shared follower's events are
+ * buffered in `#ahead`, from the position `#joinsAt` on. Once the watcher has read up to there by itself, it goes live, and skips
+ * what it has already read (`#floor`).
  */
 import { LIMITS } from '../../base/limits.js';
 import { TOKEN_END } from '../../base/slots.js';
@@ -23,13 +24,15 @@ import {
 import type { WatchedBucket } from './watched-bucket.js';
 
 /**
- * `begun`: the watcher gets all changes from now on; it is the first event of each watch. `reset`: what it knows does not count any more,
- * and all present keys follow as changes. `changes`: those of one transaction.
+ * Kinds of events:
+ * - `begun`: the watcher gets all changes from now on. It is the first event of each watch.
+ * - `reset`: the watcher must drop its state; a snapshot of all keys follows as changes.
+ * - `changes`: the changes of one transaction.
  */
 export interface WatchEvent {
   readonly kind: 'begun' | 'reset' | 'changes';
   readonly changes: readonly Change[];
-  /** A watcher that continues here gets what follows this event. */
+  /** A watch that resumes from this position gets the events after this one. */
   readonly position: WatchPosition;
 }
 
@@ -39,12 +42,12 @@ export interface GroupEvent extends WatchEvent {
   readonly version: number;
 }
 
-/** Shared, because most watchers have nothing that waits. */
+/** A shared empty array, because most watchers have no pending events. */
 const NONE: never[] = [];
 const NO_FLOOR: WatchPosition = { groups: [], readTo: TOKEN_END };
 
 export class Watch implements FeedReader {
-  /** As a latin-1 string. */
+  /** The key prefix, as a latin-1 string. */
   readonly prefix: string;
   /** See `FeedReader`. */
   basis: WatchPosition | undefined;
@@ -52,7 +55,7 @@ export class Watch implements FeedReader {
   readonly #onEvents: () => void;
   #waiting: WatchEvent[] = NONE;
   #waitingBytes = 0;
-  /** Behind the last event that waits. Undefined: where the bucket is followed, or the watch has not begun. */
+  /** The position after the last pending event. Undefined while the shared follower's position applies, or the watch has not begun. */
   #position: WatchPosition | 'beginning' | undefined;
   #follower: FeedFollower | undefined;
   #isLive = false;
@@ -60,13 +63,13 @@ export class Watch implements FeedReader {
   #ahead: GroupEvent[] = NONE;
   #aheadBytes = 0;
   #needsValues = true;
-  /** What this watcher had read when it joined the others, as far as they have not reached it yet. */
+  /** The position that this watcher had reached when it went live, for the groups in which the shared follower is still behind it. */
   #floor: WatchPosition | undefined;
-  /** The search for what was acknowledged before `seekPresent`: its follower, and its number there. */
+  /** The sync started by `seekPresent`: the follower that runs it, and its number there. */
   #search: { readonly follower: FeedFollower; readonly number: number } | undefined;
   #failure: Error | undefined;
   #isClosed = false;
-  /** The watch was closed before its search had ended. */
+  /** Whether the watch was closed before its sync had completed. */
   #isSearchLost = false;
 
   /** `onEvents` is called when there is something to take. */
@@ -86,12 +89,12 @@ export class Watch implements FeedReader {
     return this.#needsValues && key.toString('latin1').startsWith(this.prefix);
   }
 
-  /** Keeps what others are told from now on. */
+  /** Starts to buffer the shared follower's events from now on. */
   prepare(): void {
     if (!this.#isLive) this.#joinsAt = this.#bucket.position;
   }
 
-  /** Returns the events that wait. Throws the reason when the watch has ended. */
+  /** Returns the pending events. Throws the reason when the watch has ended. */
   take(): readonly WatchEvent[] {
     const events = this.#waiting;
     if (events.length === 0 && this.#failure !== undefined) throw this.#failure;
@@ -102,14 +105,14 @@ export class Watch implements FeedReader {
     return events;
   }
 
-  /** The position behind everything that was taken; undefined while events wait, or before the first one. */
+  /** The position after all events that were taken. Undefined while events are pending, or before the first one. */
   get position(): WatchPosition | undefined {
     if (this.#waiting.length > 0) return undefined;
     if (this.#isLive) return this.#above(this.#bucket.position);
     return typeof this.#position === 'object' ? this.#position : undefined;
   }
 
-  /** Gets everything that was acknowledged before now, and then calls `onEvents`, also when there is nothing to take. */
+  /** Starts a sync: reads everything that was acknowledged before now, and then calls `onEvents`, even if there is nothing to take. */
   seekPresent(): void {
     if (this.#isClosed) return;
     this.#search = undefined;
@@ -117,7 +120,7 @@ export class Watch implements FeedReader {
     this.lookForPresent();
   }
 
-  /** Everything that was acknowledged before `seekPresent` has been taken or waits. */
+  /** Whether everything that was acknowledged before `seekPresent` has been taken or is pending. */
   get isPresent(): boolean {
     return !this.#isSearchLost && !this.#bucket.seeking.has(this);
   }
@@ -134,7 +137,7 @@ export class Watch implements FeedReader {
     this.#onEvents();
   }
 
-  /** Returns the text from which another watch can continue. */
+  /** Encodes a position as text, from which another watch can resume. */
   textOf(position: WatchPosition): string {
     return this.#bucket.texts.write(position);
   }
@@ -145,7 +148,7 @@ export class Watch implements FeedReader {
     this.#isSearchLost = !this.isPresent;
     this.#follower?.close();
     this.#follower = undefined;
-    // The position would skip the events that are dropped here.
+    // Forget the position, since it would skip the events that are dropped here.
     if (this.#waiting.length > 0) this.#position = undefined;
     else if (this.#isLive) this.#position = this.position;
     this.#isLive = false;
@@ -154,14 +157,14 @@ export class Watch implements FeedReader {
     this.#bucket.remove(this);
   }
 
-  /** The watch has ended, because of this. */
+  /** Ends the watch with this error. */
   fail(error: Error): void {
     this.close();
     this.#failure = error;
     this.#onEvents();
   }
 
-  /** Continues here. */
+  /** Starts the watch at this position. */
   begin(position: WatchPosition | 'beginning'): void {
     if (this.#isClosed) return;
     this.#position = position;
@@ -170,7 +173,7 @@ export class Watch implements FeedReader {
     if (!this.#isLive) this.#bucket.catchUp(this);
   }
 
-  /** It is this watcher's turn to read by itself. */
+  /** Starts to catch up with a follower of its own. Called when the watcher leaves the catch-up queue. */
   read(): void {
     this.#follower = new FeedFollower(this.#bucket.groups, this, this.#position);
     this.#follower.tick();
@@ -180,7 +183,7 @@ export class Watch implements FeedReader {
     this.#follower?.tick();
   }
 
-  // While it reads by itself
+  // Catching up with its own follower
 
   get isFull(): boolean {
     return (
@@ -203,11 +206,11 @@ export class Watch implements FeedReader {
     const before = this.#position;
     const position = this.#follower?.position;
     this.#position = position ?? before;
-    // A reader of the present state also depends on the keys that it did not find.
+    // The reader of a snapshot also depends on the absence of the keys that it did not find.
     if (position !== undefined && (typeof before !== 'object' || before.readTo < TOKEN_END))
       this.basis = position;
     this.lookForPresent();
-    // It goes on when the events have been taken, and lets others read meanwhile.
+    // A full watcher lets others catch up, and resumes when its events have been taken.
     if (!this.#join() && !this.isFull) return;
     this.#rest();
     if (!this.#isLive && this.#waiting.length === 0) this.#bucket.catchUp(this);
@@ -219,7 +222,10 @@ export class Watch implements FeedReader {
     this.#bucket.caughtUp(this);
   }
 
-  /** Gets its events with the others from now on, if it has read as much as they had. True: it has joined, but may have left again. */
+  /**
+   * Goes live if this watcher has read up to the buffered events of the shared follower. Returns whether it joined, although it
+   * may have fallen behind again at once.
+   */
   #join(): boolean {
     const position = this.#position;
     const present = this.#bucket.position;
@@ -237,7 +243,7 @@ export class Watch implements FeedReader {
     return true;
   }
 
-  /** Returns whether the others have reached what this watcher had read when it joined them. */
+  /** Returns whether the shared follower has reached the position that this watcher had when it went live. */
   settle(): boolean {
     const { position } = this.#bucket;
     const floor = this.#floor;
@@ -247,7 +253,7 @@ export class Watch implements FeedReader {
     return this.#floor === undefined;
   }
 
-  // What the node follows for all
+  // Events from the shared follower
 
   offer(event: GroupEvent): void {
     if (this.#isLive) this.#take(event);
@@ -285,7 +291,7 @@ export class Watch implements FeedReader {
     if (this.isFull) this.leave(event.position);
   }
 
-  /** Returns what this watcher has read when the others are at this position. */
+  /** Returns this watcher's position when the shared follower is at `position`. */
   #above(position: WatchPosition | undefined): WatchPosition | undefined {
     const floor = this.#floor;
     if (floor === undefined || position === undefined) return position;
@@ -293,7 +299,7 @@ export class Watch implements FeedReader {
     return left === undefined ? position : furthest(position, left);
   }
 
-  /** The others cannot be followed any more from this position on, or are too fast. */
+  /** Detaches from the shared follower at this position, because it has lost its position or is too fast for this watcher. */
   leave(position: WatchPosition): void {
     this.#joinsAt = undefined;
     this.#ahead = NONE;

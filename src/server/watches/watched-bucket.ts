@@ -1,6 +1,6 @@
 /**
- * A bucket that clients of this node watch. One follower serves all watchers that have caught up: a change is read once, and visits only
- * those whose prefix it has.
+ * A bucket that clients of this node watch. One follower serves all watchers that have caught up: a change is read once, and
+ * visits only the watchers whose prefix it matches.
  */
 
 import { LIMITS } from '../../base/limits.js';
@@ -18,12 +18,12 @@ import {
 import { PrefixIndex } from './prefix-index.js';
 import { type GroupEvent, Watch } from './watch.js';
 
-/** There may be a million watchers. */
+/** How often `settling` is scanned. There may be a million watchers, so not in every tick. */
 const SETTLE_EVERY_MS = 500;
-/** How long a watcher waits for the cluster map that its position comes from. After that it begins again. */
+/** How long a watcher waits for the cluster map that its position comes from. After that it starts over with a snapshot. */
 const NEWER_MAP_MS = 10_000;
 
-/** Finds out where watchers begin that want to know what changes from now on: all those of one turn together. */
+/** Determines the start position of watchers that watch from now on, for all those opened in one loop iteration together. */
 class Beginning implements FeedReader {
   readonly isFull = false;
   readonly watches: Watch[] = [];
@@ -54,24 +54,24 @@ export class WatchedBucket implements FeedReader {
   leftAtMs = 0;
   readonly #clock: Clock;
   #follower: FeedFollower;
-  /** Where the follower was last, and whether it may have moved since. */
+  /** The follower's last known position, and whether it may have moved since. */
   #position: WatchPosition | undefined;
   #hasMoved = true;
   readonly #watches = new PrefixIndex<Watch>();
-  /** A version in each group behind which the follower has read no change. */
+  /** For each group, a version after which the follower has read no change. */
   readonly #changedAt = new Map<number, number>();
-  /** Watchers that had read more than the follower when they joined it. */
+  /** Watchers that were ahead of the follower when they went live. */
   readonly settling = new Set<Watch>();
-  /** Watchers that wait for everything that was acknowledged before a moment. */
+  /** Watchers with a sync in progress (`Watch.seekPresent`). */
   readonly seeking = new Set<Watch>();
   readonly #catchingUp = new Set<Watch>();
-  /** Watchers that wait for their turn to catch up. */
+  /** Watchers that are queued to catch up. */
   readonly #line = new Set<Watch>();
   readonly #beginnings = new Set<Beginning>();
   /** Watchers whose positions name groups that this node does not know yet. */
   readonly #early = new Map<Watch, { readonly position: WatchPosition; readonly untilMs: number }>();
   #nextSettlingMs = 0;
-  /** Takes watchers until the end of this turn. */
+  /** Collects new watchers until the end of this loop iteration. */
   #next: Beginning | undefined;
 
   constructor(groups: FollowedGroups, texts: PositionTexts, clock: Clock) {
@@ -82,7 +82,7 @@ export class WatchedBucket implements FeedReader {
     this.#follower.tick();
   }
 
-  /** `after`: the text of a position; undefined: from now on. Throws WRONG_ARGUMENTS. */
+  /** Opens a watch. `after` is an encoded position, or undefined to start now. Throws WRONG_ARGUMENTS. */
   open(prefix: string, after: string | undefined, onEvents: () => void): Watch {
     const position = after === undefined ? undefined : (this.texts.read(after) ?? 'beginning');
     const watch = new Watch(this, prefix, onEvents);
@@ -110,8 +110,8 @@ export class WatchedBucket implements FeedReader {
   }
 
   /**
-   * Returns how far a watcher has read who was at this position: as far as the follower, if there was no change in between. So clients that ask again
-   * and again join at once.
+   * Advances a watcher's position to the follower's if there was no change in between. So clients that poll repeatedly go live at
+   * once.
    */
   #passQuietTime(position: WatchPosition): WatchPosition {
     const present = this.position;
@@ -147,7 +147,7 @@ export class WatchedBucket implements FeedReader {
   #tick(beginning: Beginning): void {
     if (beginning === this.#next) return;
     if (beginning.watches.length === 0) this.#beginnings.delete(beginning);
-    // So the watchers can go on with the others at once.
+    // Wait until the shared follower has a position, so that the watchers can go live at once.
     else if (this.position !== undefined) beginning.follower.tick();
   }
 
@@ -185,7 +185,7 @@ export class WatchedBucket implements FeedReader {
     }
   }
 
-  /** Reads for all watchers that have caught up. */
+  /** The shared follower, which reads for all watchers that have caught up. */
   get follower(): FeedFollower {
     return this.#follower;
   }
@@ -210,7 +210,7 @@ export class WatchedBucket implements FeedReader {
     for (const watch of this.settling) if (watch.settle()) this.settling.delete(watch);
   }
 
-  // Watchers that read by themselves
+  // Watchers that are catching up
 
   catchUp(watch: Watch): void {
     if (!this.#catchingUp.has(watch)) this.#line.add(watch);
@@ -230,14 +230,17 @@ export class WatchedBucket implements FeedReader {
     }
   }
 
-  // What is followed for all
+  // Callbacks of the shared follower
 
   begun(): void {
     for (const { watches } of this.#beginnings) for (const watch of watches) watch.prepare();
     for (const beginning of this.#beginnings) this.#tick(beginning);
   }
 
-  /** The histories do not reach back to the follower's position. Each watcher tries by itself, and begins again if it must. */
+  /**
+   * Called when the histories do not reach back to the follower's position. Each watcher tries to continue by itself, and is
+   * reset if it cannot.
+   */
   reset(): void {
     const position = this.#position;
     this.#follower.close();

@@ -1,6 +1,6 @@
 /**
- * Messages by which members of a ring find their places (`src/protocol/chord`), as bytes. Positions on the ring name sender and receiver; the
- * frame names the sender's node.
+ * The encoding of the messages by which members of a ring find their neighbours (`src/protocol/chord`). Ring positions identify
+ * sender and receiver; the frame identifies the sender's node.
  */
 import { type Codec, listOf, optional, record, text, u32, variants, varint } from '../../base/codec.js';
 import type { ChordMessage, RingMember } from '../../protocol/chord/types.js';

@@ -4,8 +4,9 @@
  * (`ring-history.ts`). Nodes come and go as in a managed cluster, but without a vote: when the network splits, both parts
  * continue, and merge their maps afterwards.
  *
- * Changes are sent to the first reachable node, so that concurrent changes are rare. Nodes that are leaving are passed over: one
- * that decided the last step of its own departure would exit before the others know of it, and they would still wait for its records.
+ * Changes are sent to the first reachable node, so that concurrent changes are rare. Nodes that are leaving are skipped: one
+ * that decided the last step of its own departure would exit before the others know of it, and they would still wait for its
+ * records.
  */
 import { type Codec, decode, encode, record, u32, varint } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
@@ -70,7 +71,7 @@ export class ChordTopology extends ManagedTopology {
     const { env, self, known, peers, cluster } = host;
     const digests = new Map<NodeId, number>();
     const follow = (current: ClusterMap, map: ClusterMap): void => {
-      // A node that has just started has accepted no writes.
+      // A node that has just started has accepted no writes, so it need not object to its removal.
       const isServing = host.notServing() === undefined;
       const next = isServing ? withObjection(current, map, self.id, env.random.hex(8)) : map;
       for (const sentence of next === current ? [] : splitReport(current, next))
@@ -164,7 +165,7 @@ export class ChordTopology extends ManagedTopology {
   #answer(from: NodeId, theirs: KnownChanges, map: ClusterMap): void {
     this.#digests.set(from, theirs.digest);
     if (digestOfHistory(map) === theirs.digest) {
-      // Neighbours ask each other anyway; any other node that asks needs the answer.
+      // Neighbours poll each other anyway; any other node that asks needs to be sent this node's digest.
       if (!this.#host.peers.linkedIds().includes(from)) this.newerMapSeen(from);
       return;
     }
@@ -209,13 +210,13 @@ function broadcastMap({ peers, pump }: TopologyHost, map: ClusterMap): void {
   pump.schedule();
 }
 
-/** `digests`: the last reports of other nodes. */
+/** Returns whether all nodes know the same changes. `digests` holds the last reports of the other nodes. */
 function doAllKnow(map: ClusterMap, digests: ReadonlyMap<NodeId, number>, self: NodeId): boolean {
   const digest = digestOfHistory(map);
   return map.nodes.every(({ id }) => id === self || digests.get(id) === digest);
 }
 
-/** What the sender of a map request knows of the ring; the receiver answers with the changes that it lacks. */
+/** What the sender of a map request knows of the ring. The receiver responds with the changes that the sender lacks. */
 const mapRequest: Codec<KnownChanges> = record({ digest: u32, through: varint, baseDigest: u32 });
 
 function refuseMoves(): Promise<never> {

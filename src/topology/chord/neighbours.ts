@@ -5,9 +5,9 @@
  * A node is one member of this ring, at the position of its first virtual node. Replicas follow these positions
  * (`placement/ring.ts`), so nodes that share keys are neighbours.
  *
- * Departure: every node knows all members from the map. So it starts among them and need not search for its place; and when a
- * node finds that another one should have a different successor, it tells that node. In this way a ring that fell into parts
- * becomes one again.
+ * Deviation from the paper: every node knows all members from the map. So it starts among them and need not search for its
+ * position; and when a node finds that another one should have a different successor, it tells that node. In this way a
+ * partitioned ring merges again.
  */
 import { decode } from '../../base/codec.js';
 import { MESSAGE } from '../../peers/frame.js';
@@ -18,7 +18,7 @@ import type { NodeId } from '../../protocol/log-core.js';
 import type { RingPlace, TopologyHost } from '../topology.js';
 import { placedMessage } from './chord-codec.js';
 
-/** More than are likely to die before the ring notices. When all do, the map names others. */
+/** More successors than are likely to die before the ring notices. If they all do, the map provides others. */
 const DEFAULT_SUCCESSORS = 5;
 /** Dead nodes are detected elsewhere (`peers/membership.ts`), so this can be slow. */
 const TIMING = { periodMs: 2000, timeoutMs: 2000 };
@@ -53,7 +53,7 @@ export class Neighbours {
     };
   }
 
-  /** Called when the map is new. */
+  /** Called when the map changes. */
   follow(): void {
     const { cluster, env, known, self } = this.#host;
     const members = (known.current?.nodes ?? [])
@@ -101,7 +101,7 @@ export class Neighbours {
     this.#send();
   }
 
-  /** Greets a member that is away, or that ignores this node because it was removed during a split. */
+  /** Sends a hello to a member that is unreachable, or that ignores this node because it was removed during a split. */
   #greetMissing(): void {
     const { env, peers } = this.#host;
     const missing = this.#members.filter(({ node }) => peers.silentMs(node) > GREET_MS);
@@ -110,7 +110,10 @@ export class Neighbours {
     this.#host.pump.schedule();
   }
 
-  /** Links to the next and the previous member are kept also while these are away: they may return, or be on the other side of a split. */
+  /**
+   * Links to the next and the previous member are kept even while these are unreachable: they may return, or be on the other side
+   * of a split.
+   */
   #keepLinks(): void {
     const { predecessor, successors } = this.#core!.place;
     const neighbours = [

@@ -1,7 +1,7 @@
 /**
- * Changes in the form that the history of a ring stores. One node decides each change, based on its own map; all nodes repeat it
- * at its place in the order, perhaps after changes that the first node did not know. So a change includes its result, and refers
- * to its subject by an identity that is independent of the order:
+ * Changes in the form that the history of a ring stores. One node decides each change, based on its own map; all nodes replay it
+ * at its position in the order, perhaps after changes that the first node did not know. So a change includes its result, and
+ * refers to its subject by an identity that is independent of the order:
  *
  * - a bucket by its number, under which all nodes store its records. The first node of a ring numbers its buckets consecutively.
  *   Any other node may be separated from the first, and takes a random number, which no other bucket gets;
@@ -35,9 +35,9 @@ export type RingChange =
   | { readonly change: 'user-versions'; readonly versions: readonly UserVersion[] }
   /** The bucket that `create-bucket` has created. */
   | { readonly change: 'add-bucket'; readonly bucket: BucketDescription }
-  /** `numbers`: all numbers of the bucket when the change was decided. Another bucket may have its name by now. */
+  /** `numbers` holds all numbers that the bucket had when the change was decided, since another bucket may have its name by now. */
   | { readonly change: 'bucket'; readonly numbers: readonly number[]; readonly asked: ChangeOfBucket }
-  /** From a history of an earlier version, where the change was refused too. */
+  /** A change from the history of an earlier version, which rejected it too. */
   | { readonly change: 'refused' };
 
 const OF_BUCKETS_OR_USERS: ReadonlySet<string> = new Set<MapChange['change']>([
@@ -50,7 +50,7 @@ const OF_BUCKETS_OR_USERS: ReadonlySet<string> = new Set<MapChange['change']>([
   'change-users',
 ]);
 
-/** Is this a change as it was requested, which could have another result at another place in the order? */
+/** Returns whether the change is still in its requested form, which could have another result at another position in the order. */
 export function isUndecided(change: RingChange): change is MapChange {
   if (change.change === 'add-node') return change.node.ordinal === undefined;
   return OF_BUCKETS_OR_USERS.has(change.change);
@@ -64,13 +64,13 @@ export interface AskedChange {
   readonly by: NodeId;
 }
 
-/** A node's answer to a requested change, and the change that all nodes repeat. */
+/** A node's response to a requested change, and the change that all nodes replay. */
 export interface DecidedChange {
   readonly answer: MapAnswer;
   readonly change: RingChange;
 }
 
-/** `versions`: of users, as in the map. */
+/** Decides a requested change on this map. `versions` are the user versions in the map's history. */
 export function decide(
   map: ClusterMap,
   { id, change, by }: AskedChange,
@@ -92,7 +92,7 @@ export function decide(
   return { answer, change: decided(map, asked, answer, versions) };
 }
 
-/** The change with the identities from its answer. */
+/** Returns the change with the identities that its response assigned. */
 export function decided(
   map: ClusterMap,
   change: MapChange,
@@ -124,13 +124,13 @@ export function decided(
   }
 }
 
-/** Do the maps use one number for two buckets? */
+/** Returns whether the maps use the same number for two different buckets. */
 export function disagreeOnNumbers(map: ClusterMap, other: ClusterMap): boolean {
   const buckets = bucketsByNumber(map);
   return other.buckets.some((bucket) => !isStoredAlike(buckets.get(bucket.id) ?? bucket, bucket));
 }
 
-/** `user`: the new state of the one user; absent: the users are removed. */
+/** Builds a change of user versions. `user` is the new state of a single user; without it the users are removed. */
 function versionsMade(
   { users = [] }: ClusterMap,
   names: readonly string[],
@@ -153,7 +153,7 @@ function versionsMade(
   return { change: 'user-versions', versions };
 }
 
-/** The effect of a decided change on a map. Users follow from their versions. */
+/** Returns the effect of a decided change on a map. Users are derived separately, from their versions. */
 export function resultOf(map: ClusterMap, change: RingChange): ChangeResult {
   switch (change.change) {
     case 'add-bucket':
@@ -174,7 +174,7 @@ export function resultOf(map: ClusterMap, change: RingChange): ChangeResult {
   }
 }
 
-/** `seed`: random, and the same on all nodes. */
+/** Returns an unused bucket number. `seed` is random, and the same on all nodes. */
 function randomNumber(map: ClusterMap, seed: string): number {
   const taken = bucketsByNumber(map);
   let number = FIRST_RANDOM_ID + (hash32(Buffer.from(seed, 'utf8')) % FIRST_RANDOM_ID);
@@ -182,7 +182,10 @@ function randomNumber(map: ClusterMap, seed: string): number {
   return number;
 }
 
-/** When two parts of a ring each admit a node, both rarely get the same ordinal. 0 is reserved for the node that numbers buckets. */
+/**
+ * Derives the ordinal from the random request id, so that two parts of a ring that each admit a node rarely assign the same one.
+ * 0 is reserved for the node that numbers buckets.
+ */
 function ordinalFor(id: string): number {
   return 1 + (hash32(Buffer.from(id, 'utf8')) % (MAX_ORDINALS - 1));
 }
@@ -209,7 +212,7 @@ function isStoredAlike(bucket: BucketDescription, other: BucketDescription): boo
   return bucket.name === other.name && bucket.engine === other.engine;
 }
 
-/** The bucket's number refers to another one elsewhere (`holder`): from now on it refers to neither. */
+/** Adds a bucket whose number is also used by another one (`holder`). Both get new numbers, and the old one refers to neither. */
 function addUnderOtherNumbers(
   map: ClusterMap,
   made: BucketDescription,
@@ -223,7 +226,7 @@ function addUnderOtherNumbers(
       .filter(({ bucket }) => bucket.id !== made.id)
       .map((one) => (one.into === holder?.id ? { ...one, into: number } : one)),
     ambiguous: [...(map.ambiguous ?? []), made.id],
-    // Replicas refuse coordinators that do not know this change, as when replicas change.
+    // Replicas reject coordinators that do not know this change, as when replicas change.
     replicas: { ...NO_REPLICA_CHANGES, ...map.replicas, since: map.epoch + 1 },
   };
   const { answer, changed } = addBucket(separated, { ...made, id: randomNumber(separated, made.name) });

@@ -1,12 +1,12 @@
 /**
  * The cluster map of a ring without a master. Any node may change it. Each change has a time of a logical clock (Lamport, 1978),
- * and the map is the result of all known changes to the first one, in the order of their times. So nodes that know the same
- * changes have the same map, in whatever order they learned of them; a late change is inserted at its place.
+ * and the map is the result of applying all known changes to the first map, in the order of their times. So nodes that know the
+ * same changes have the same map, in whatever order they learned of them; a late change is inserted at its position in the order.
  *
  * Invariants:
  * - changes are only added. The epoch is their number, so a map with more changes has the greater one;
- * - only changes that the receiver lacks are sent, and when they come last only they are applied;
- * - a change means the same at every place in the order (`ring-changes.ts`);
+ * - only changes that the receiver lacks are sent, and if they sort last they are applied without a full replay;
+ * - a change means the same at every position in the order (`ring-changes.ts`);
  * - past changes are folded into one map (`through`) once every node knows all of them: then no new change can come before them;
  * - a node's report of its records does not count when earlier changes turn up later: it was about other keys.
  */
@@ -24,7 +24,7 @@ import { type MadeVersion, withVersions } from './user-versions.js';
 /** Number of changes that are kept before they are folded. */
 const FOLDED_FROM = 64;
 
-/** Reports that nodes make by themselves, and changes that were always refused. */
+/** Changes that are never listed as overruled: reports that nodes make automatically, and changes that were rejected from the start. */
 const NEVER_OVERRULED: ReadonlySet<RingChange['change']> = new Set(['replicas-filled', 'refused']);
 
 interface MadeChange {
@@ -32,11 +32,11 @@ interface MadeChange {
   readonly id: string;
   readonly time: number;
   readonly change: RingChange;
-  /** Digest of the changes before it: the change is valid only after the same ones. Absent: after any. */
+  /** Digest of the preceding changes: this change is valid only after exactly those. If absent, it is valid after any. */
   readonly behind?: number;
 }
 
-/** A list of changes, and the changes that came before it. */
+/** A list of changes, and a summary of the folded changes before it. */
 interface Changes {
   readonly through: number;
   /** Digest of the changes that are folded into the base. */
@@ -52,11 +52,11 @@ export interface OverruledChange {
   readonly reason: string;
 }
 
-/** The changes behind a map. */
+/** The changes that produced a map. */
 interface RingHistory extends MapHistory, Changes {
   /** The map after all changes up to `through`, encoded, without a history. */
   readonly base: string;
-  /** Absent: there are none. */
+  /** Absent if there are none. */
   readonly overruled?: readonly OverruledChange[];
 }
 
@@ -106,7 +106,7 @@ function digestOf(changes: readonly MadeChange[], before: number): number {
   return digest >>> 0;
 }
 
-/** Equal on nodes that know the same changes. */
+/** Returns a digest that is equal on nodes that know the same changes. */
 export function digestOfHistory(map: ClusterMap): number {
   const { changes, baseDigest } = historyOf(map);
   return digestOf(changes, baseDigest);
@@ -141,8 +141,8 @@ function versionsIn(changes: readonly MadeChange[]): MadeVersion[] {
 }
 
 /**
- * Applies all changes in order. `done`: the map after the first ones; absent: it starts with the base. `answerOf`: the change
- * whose answer is returned.
+ * Applies all changes in order. `done` is the map after a prefix of them; without it the replay starts from the base. `answerOf`
+ * is the id of the change whose response is returned.
  */
 function replayed(
   { base, baseDigest, changes }: Pick<RingHistory, 'base' | 'baseDigest' | 'changes'>,
@@ -169,12 +169,12 @@ function replayed(
   return { map: withVersions(map, versionsIn(changes)), answer, overruled };
 }
 
-/** Are there enough changes to fold? */
+/** Returns whether there are enough changes to fold. */
 export function isLong(map: ClusterMap): boolean {
   return historyOf(map).changes.length >= FOLDED_FROM;
 }
 
-/** Handles a request for a change. `isSettled`: every other node is known to have the same changes. */
+/** Handles a request for a change. `isSettled` means that every other node is known to have the same changes. */
 export function withChange(map: ClusterMap, asked: AskedChange, isSettled: boolean): Changed {
   const { id } = asked;
   const history = historyOf(map);
@@ -197,7 +197,7 @@ export function withChange(map: ClusterMap, asked: AskedChange, isSettled: boole
   return isSame(changed, map) ? { map, answer } : { answer, map: { ...changed, history: next } };
 }
 
-/** Ignores the epochs. Parts that a change does not affect are the same objects in both maps. */
+/** Compares two maps, ignoring their epochs. Parts that a change does not affect are the same objects in both maps. */
 function isSame(changed: ClusterMap, before: ClusterMap): boolean {
   const names = new Set([...Object.keys(changed), ...Object.keys(before)]) as Set<keyof ClusterMap>;
   names.delete('epoch');
@@ -207,7 +207,7 @@ function isSame(changed: ClusterMap, before: ClusterMap): boolean {
   );
 }
 
-/** When two nodes make changes without knowing each other's, the first of these have the same time. */
+/** Returns whether two nodes made changes without knowing each other's. The first such changes have the same logical time. */
 function hasForked(changes: readonly MadeChange[]): boolean {
   return changes.some(({ time }, index) => time === changes[index - 1]?.time);
 }
@@ -237,7 +237,10 @@ function together(through: number, changes: readonly MadeChange[]): MadeChange[]
   );
 }
 
-/** `known`: a map that already includes some of the changes, perhaps the first ones. */
+/**
+ * Builds the map from a history. `known` is a map that already includes some of the changes; if they are a prefix, only the rest
+ * is replayed.
+ */
 function madeOf(made: Omit<RingHistory, 'hasForked' | 'overruled'>, known: ClusterMap): ClusterMap {
   const { base, baseDigest, changes, through } = made;
   const before = historyOf(known);
@@ -261,7 +264,7 @@ export function userVersionsIn(map: ClusterMap): readonly MadeVersion[] {
 
 /**
  * Converts a stored map. Versions up to 0.2.0 kept changes as they were requested: each gets the identity that it had at its
- * place in the order then, under which the records are stored.
+ * position in the order at that time, under which the records are stored.
  */
 export function withIdentities(map: ClusterMap): ClusterMap {
   const history = historyOf(map);
@@ -281,7 +284,7 @@ export function withIdentities(map: ClusterMap): ClusterMap {
   return made;
 }
 
-/** Is the node missing because it was removed? */
+/** Returns whether the node is missing from the map because it was removed. */
 export function hasRemoved(map: ClusterMap, node: NodeId): boolean {
   return !hasNode(map, { id: node }) && removalOf(map, node) !== undefined;
 }
@@ -316,7 +319,7 @@ export function knownChanges(map: ClusterMap): KnownChanges {
   return { digest: digestOfHistory(map), through, baseDigest };
 }
 
-/** The changes for a node with the same earlier ones; undefined: its earlier ones differ. */
+/** Encodes the changes for a node with the same folded base. Returns undefined if its base differs. */
 export function encodeChanges(map: ClusterMap, { through, baseDigest }: KnownChanges): Buffer | undefined {
   const history = historyOf(map);
   if (history.through !== through || history.baseDigest !== baseDigest) return undefined;
@@ -324,7 +327,7 @@ export function encodeChanges(map: ClusterMap, { through, baseDigest }: KnownCha
   return Buffer.from(JSON.stringify(sent), 'utf8');
 }
 
-/** The map after the changes of another node. They are too late when earlier changes differ here. */
+/** Returns the map after merging the changes of another node. They are ignored if the folded base differs here by now. */
 export function withChangesOf(map: ClusterMap, bytes: Buffer): ClusterMap {
   const history = historyOf(map);
   const { through, baseDigest, changes } = JSON.parse(bytes.toString('utf8')) as Changes;

@@ -1,4 +1,4 @@
-/** The ring of the cluster map for people: the start of each node's range, and its share. */
+/** The ring of the cluster map for display: the start of each node's range, and its share. */
 import { SLOT_COUNT } from '../../base/slots.js';
 import { storesData } from '../../cluster/arrangement.js';
 import type { ClusterMap } from '../../cluster/map.js';
@@ -12,7 +12,7 @@ export interface RingNode {
   readonly share: number;
 }
 
-/** In the order of the ring. */
+/** Returns the nodes in ring order. */
 export function ringOf({ nodes, groups, slotOwners }: ClusterMap): RingNode[] {
   const owned = new Map<number, number>();
   for (const group of slotOwners) owned.set(group, (owned.get(group) ?? 0) + 1);

@@ -44,7 +44,7 @@ function joinedBuckets(before: ClusterMap, { joined = [], buckets }: ClusterMap)
   });
 }
 
-/** As `ttlMs 0 (not 60000)`. */
+/** Lists the settings that differ, formatted like `ttlMs 0 (not 60000)`. */
 function differingSettings(kept: BucketDescription, other: BucketDescription): string[] {
   const [settings, others] = [kept, other].map(({ quorum, retention, engine, ttlMs }) => {
     const {

@@ -11,9 +11,9 @@ export interface UserVersion {
   readonly name: string;
   /** Ids of the changes that created its earlier versions. Folded changes are not listed. */
   readonly replaces: readonly string[];
-  /** The user before the change. Absent: there was no such user. */
+  /** The user before the change. Absent if there was no such user. */
   readonly before?: UserDescription;
-  /** Absent: the user is removed. */
+  /** Absent if the change removes the user. */
   readonly user?: UserDescription;
 }
 
@@ -35,7 +35,7 @@ export function withVersions(map: ClusterMap, versions: readonly MadeVersion[]):
   return { ...map, users: [...others, ...names.flatMap((name) => userOf(versions, name) ?? [])] };
 }
 
-/** Undefined: the user is removed. */
+/** Returns the user that results from the versions, or undefined if it is removed. */
 function userOf(all: readonly MadeVersion[], name: string): UserDescription | undefined {
   const versions = all.filter((version) => version.name === name);
   const latest = latestVersions(versions, name);
@@ -45,7 +45,7 @@ function userOf(all: readonly MadeVersion[], name: string): UserDescription | un
   return users.length === 1 ? users[0] : mergedUser(commonBefore(versions, latest), users);
 }
 
-/** The user on which all of the latest versions are based. `versions`: of this user only. */
+/** Returns the common ancestor of the latest versions. `versions` holds only this user's versions. */
 function commonBefore(
   versions: readonly MadeVersion[],
   latest: readonly MadeVersion[],

@@ -1,6 +1,6 @@
 /**
- * Sends changes of the cluster map to the leader of group 0 and repeats them until it answers. Each has a request id by which
- * group 0 recognizes a repeat, so repeating is safe.
+ * Sends changes of the cluster map to the leader of group 0 and retries them until it responds. Each has a request id by which
+ * group 0 recognizes a retry, so retrying is safe.
  */
 
 import type { UserDescription } from '../../access/user.js';
@@ -60,7 +60,7 @@ export interface AdministrationHost {
 
 export class Administration {
   readonly #host: AdministrationHost;
-  /** Changes the map on this node, when it leads group 0. Undefined: the node does not belong to this group. */
+  /** Changes the map when this node leads group 0. Undefined if the node is not a member of that group. */
   decider: MapDecider | undefined;
   readonly #waiting = new Map<string, WaitingChange>();
 
@@ -68,7 +68,7 @@ export class Administration {
     this.#host = host;
   }
 
-  /** A change of a bucket. */
+  /** Submits a change of a bucket. */
   submit(change: MapChange): Promise<BucketDescription> {
     return this.#submit(change, unwrapAnswer);
   }
@@ -194,7 +194,7 @@ export class Administration {
     }
   }
 
-  /** A peer asks this node, as leader of group 0, for a change. */
+  /** Handles a peer's request for a change, as the leader of group 0. */
   receive(from: NodeId, body: Buffer): void {
     const { requestId, change } = JSON.parse(body.toString('utf8')) as AdministrationMessage;
     this.decider?.propose({
@@ -209,7 +209,7 @@ export class Administration {
           Buffer.from(JSON.stringify(reply), 'utf8'),
         );
       },
-      // The asking node repeats its request; by then there is a leader.
+      // The requesting node retries, and by then there is a leader.
       refuse: () => {},
     });
   }

@@ -1,6 +1,6 @@
 /**
- * Admits new nodes. A node whose own address is not in its `cluster.join` introduces itself repeatedly, until an answer has a map
- * that includes it, or a reason why the cluster refuses it.
+ * Admits new nodes. A node whose own address is not in its `cluster.join` introduces itself repeatedly, until a response has a map
+ * that includes it, or a reason why the cluster rejects it.
  */
 import { isEphemeralId } from '../../base/ephemeral-ids.js';
 import { QuoinError } from '../../base/errors.js';
@@ -12,11 +12,11 @@ import type { Administration } from './administration.js';
 import type { CallBacks } from './call-backs.js';
 import { entryOf, type MembersHost } from './members-host.js';
 
-/** Refusals are remembered for the answer to the next hello; the oldest is forgotten when there are more. */
+/** Rejections are remembered for the response to the next hello. When there are this many, they are all forgotten. */
 const MAX_REFUSALS = 100;
 
 /**
- * A newcomer with a known id may be a node that has lost its disk. If the known node is still heard of after this time, two nodes
+ * A newcomer with a known id may be a node that has lost its disk. If the known node is still heard from after this time, two nodes
  * have the same id by mistake.
  */
 const SAME_ID_MS = 5000;
@@ -52,7 +52,7 @@ export class Admissions {
 
   consider({ node, map, join }: Hello): void {
     if (map !== '' || this.#asked.has(node.id)) return;
-    // The node forms another cluster, unless it is a first node of this one that comes late.
+    // A node that lists itself in `join` is forming another cluster, unless it is a founding node of this one that starts late.
     if (join.includes(node.grpc) && !this.#contacts.includes(node.grpc)) return;
     const known = entryOf(this.#host, node.id);
     if (known === undefined) this.#add(node);
@@ -80,14 +80,17 @@ export class Admissions {
         this.#host.logger.info({ node: node.id, address: node.grpc }, 'a node has joined the cluster');
       })
       .catch((error: unknown) => {
-        // If no decision was possible, or none was heard of, the node asks again.
+        // If no decision was possible, or its outcome is unknown, the node retries.
         if (!(error instanceof QuoinError) || error.retriable || !error.definite) return;
         this.#refuse(node, error.message);
       })
       .finally(() => this.#asked.delete(node.id));
   }
 
-  /** The newcomer has answered at its address, so an ephemeral node that the map has there is gone. */
+  /**
+   * Adds the newcomer. It has responded at its address, so an ephemeral node that the map lists there is gone, and is removed
+   * first.
+   */
   #admit(node: NodeDescription): Promise<NodeDescription> {
     const add = (): Promise<NodeDescription> => this.#administration.addNode(node);
     const former = this.#host.known.current?.nodes.find(({ grpc }) => grpc === node.grpc);

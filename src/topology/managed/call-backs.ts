@@ -1,9 +1,9 @@
 /**
- * Calls back a node that asks to join, at the address that it gives for other nodes. A node that does not answer there would
+ * Calls back a node that asks to join, at the address that it advertises. A node that does not respond there would
  * count as a replica and a voter that no other node can reach: eventual buckets would lack a replica, and the node could not
  * leave again.
  *
- * The refused node continues to ask, because its address may be right and the network not ready yet.
+ * A rejected node keeps retrying, because its address may be right and the network not ready yet.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
@@ -13,7 +13,7 @@ import type { EntryRefusal } from '../../peers/hello.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 
-/** Refusals are kept for the answer to the next hello; the oldest is forgotten when there are more. */
+/** Rejections are kept for the response to the next hello. When there are this many, they are all forgotten. */
 const MAX_REFUSALS = 100;
 
 export class CallBacks {
@@ -30,7 +30,10 @@ export class CallBacks {
     return this.#refusals.get(node);
   }
 
-  /** Resolves when the node itself has answered at its address; rejects with TIMEOUT when no node has, and with NODE_EXISTS when another one has. */
+  /**
+   * Resolves when the node itself has responded at its address. Rejects with TIMEOUT when no node has, and with NODE_EXISTS when
+   * another one has.
+   */
   async reach({ id, incarnation, grpc }: NodeDescription): Promise<void> {
     const answer = await new Promise<FrameHeader | undefined>((resolve) => {
       this.#peers.ask(grpc, resolve);

@@ -1,6 +1,6 @@
 /**
  * Detects that this node has left the cluster. The others send it the map without it, and then stop communicating with it. In
- * case that map was lost, a node that hears nothing introduces itself, and checks whether the map in the answers still includes
+ * case that map was lost, a node that hears nothing introduces itself, and checks whether the map in the responses still includes
  * it. A node that was away meanwhile finds out in the same way.
  */
 import { QuoinError } from '../../base/errors.js';
@@ -33,7 +33,7 @@ export class Departure {
     this.#isAsking = isAlone;
   }
 
-  /** The map in a peer's hello, when it is a newer one of this cluster that no longer includes this node. */
+  /** Returns the map in a peer's hello if it is a newer map of this cluster that no longer includes this node. */
   mapWithoutSelf({ map: encoded, knownIncarnation }: Hello): ClusterMap | undefined {
     const known = this.#host.known.current;
     if (known === undefined || encoded === '' || knownIncarnation !== '') return undefined;

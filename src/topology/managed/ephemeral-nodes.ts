@@ -1,6 +1,6 @@
 /**
- * Removes ephemeral nodes (`base/ephemeral-ids.ts`) that are gone. The leader of group 0 proposes it, once gossip has declared the
- * node dead for a while. A mistake is cheap: the node holds nothing, and joins again when it learns of its removal.
+ * Removes ephemeral nodes (`base/ephemeral-ids.ts`) that are gone. The leader of group 0 proposes it, once gossip has considered
+ * the node dead for a while. A mistake is cheap: the node holds nothing, and joins again when it learns of its removal.
  */
 import { isEphemeralId } from '../../base/ephemeral-ids.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -8,7 +8,7 @@ import type { TopologyHost } from '../topology.js';
 import type { Administration } from './administration.js';
 
 const CHECK_EVERY_MS = 1000;
-/** A node that was only slow refutes its death in this time. */
+/** A node that was only slow refutes the gossip about its death within this time. */
 const DEAD_FOR_MS = 5000;
 
 export class EphemeralNodes {

@@ -1,7 +1,8 @@
 /**
- * Forms a cluster from a list of addresses: collects the hellos of all first nodes, and computes the first map when all have
- * come, or when a majority has decided to begin without the others. A node whose cluster has already formed takes the map from
- * any member that answers. A first node that is not in that map joins as any other node does.
+ * Forms a cluster from a list of addresses: collects the hellos of all founding nodes (the "first nodes" in `cluster.join`), and
+ * computes the first map when all have arrived, or when a majority has decided to begin without the others. A node whose cluster
+ * has already formed takes the map from any member that responds. A first node that is not in that map joins as any other node
+ * does.
  *
  * Invariants:
  * - nodes that would compute different first maps compute none: two maps with one epoch would give one group two majorities.
@@ -23,8 +24,8 @@ import { bucketText, usersText } from '../settings-text.js';
 import { FoundingVotes, type VoteFile } from './founding-votes.js';
 
 /**
- * How long a majority waits for the next first node. Nodes that are started together come within this time. A later one loses
- * nothing but the time that its share of the slots takes to migrate.
+ * How long a majority waits for the next founding node. Nodes that are started together arrive within this time. A later one only
+ * costs the time that its share of the slots takes to migrate.
  */
 export const FOUNDING_PATIENCE_MS = 5000;
 /** Interval between the ballots of different first nodes, so that they rarely disturb each other. */
@@ -42,7 +43,7 @@ export interface FormationHost {
   };
   readonly buckets: readonly BucketSpecification[];
   readonly users: readonly UserDescription[];
-  /** The data directory has never been used before. */
+  /** Whether the data directory has never been used before. */
   readonly isFirstStart: boolean;
   readonly peers: Pick<PeerHub, 'hasReached'>;
   onMap(map: ClusterMap): void;
@@ -55,7 +56,7 @@ export class Formation {
   readonly #heard = new Map<string, NodeDescription>();
   #done = false;
   #lostDisk = false;
-  /** Nodes that answer, but are not in a cluster either, by address, with the reason why they wait. */
+  /** Nodes that respond but are not in a cluster either, by address, with the reason why they wait. */
   readonly #waiting = new Map<string, string>();
   #joinsOthers: boolean;
   readonly #votes: FoundingVotes;
@@ -94,7 +95,7 @@ export class Formation {
   }
 
   /**
-   * Addresses at which to ask for admission; empty while no member has answered. The addresses in `join` may not suffice: their
+   * Addresses at which to ask for admission; empty while no member has responded. The addresses in `join` may not suffice: their
    * nodes may have left, or moved.
    */
   get entrances(): readonly string[] {
@@ -104,7 +105,7 @@ export class Formation {
     return [...addresses];
   }
 
-  /** The settings behind the first map, in addition to the nodes, as readable text. */
+  /** The settings from which the first map is computed, besides the nodes, as readable text. */
   get settings(): string {
     const { cluster, buckets, users } = this.#host;
     const described = buckets.map((bucket) => `${bucket.name} (${bucketText(bucket)})`);
@@ -127,7 +128,7 @@ export class Formation {
     return this.#join.filter((address) => !this.#heard.has(address));
   }
 
-  /** Explains to people whether the cluster begins without the missing first nodes. */
+  /** A human-readable explanation of whether the cluster will form without the missing first nodes. */
   get outlook(): string {
     const { majority, doubted } = this.#votes;
     if (doubted.length > 0)
@@ -137,7 +138,7 @@ export class Formation {
       : 'a majority is here, and begins without the others soon';
   }
 
-  /** Why a node that answers at an address cannot admit this one; undefined when it may. */
+  /** Returns why the node that responds at an address cannot admit this one, or undefined if it may. */
   obstacleAt(address: string): string | undefined {
     return this.#waiting.get(address);
   }
@@ -152,7 +153,7 @@ export class Formation {
     return this.#votes.own;
   }
 
-  /** To be called regularly: a majority waits only for a limited time. */
+  /** Must be called regularly, because a majority waits only for a limited time. */
   tick(nowMs: number): void {
     if (this.#done || this.#joinsOthers || this.#heard.size < this.#votes.majority) return;
     const rank = this.#join.filter((address) => this.#heard.has(address)).indexOf(this.#host.self.grpc);
@@ -169,12 +170,12 @@ export class Formation {
     return isFirstStart ? this.missing.filter((address) => !peers.hasReached(address)) : [];
   }
 
-  /** False: the sender does not belong to this cluster. */
+  /** Handles a hello. Returns false if the sender does not belong to this cluster. */
   receive(hello: Hello): boolean {
     if (this.#done) return true;
     const { self, cluster } = this.#host;
     if (hello.clusterName !== cluster.name) {
-      // The hello answers this node, so it is not a request of an unrelated one.
+      // Fail only if the hello is a response to this node, and not a request from an unrelated one.
       if (this.#joinsOthers && !hello.wantsAnswer)
         this.#fail(
           new QuoinError(
@@ -233,7 +234,7 @@ export class Formation {
       );
       return false;
     }
-    // While nodes keep coming, the rest of them is probably starting too.
+    // Restart the timeout: while nodes keep arriving, the rest are probably starting too.
     if (!this.#heard.has(node.grpc)) this.#proposeAtMs = undefined;
     this.#heard.set(node.grpc, node);
     if (hello.vote === undefined) this.#withoutVote.add(node.grpc);
@@ -242,7 +243,7 @@ export class Formation {
     return true;
   }
 
-  /** False: the hello has no valid map. */
+  /** Processes the map in a hello. Returns false if it is not valid. */
   #take({ map: encoded, node, join }: Hello): boolean {
     let map: ClusterMap;
     try {
@@ -257,7 +258,7 @@ export class Formation {
     return true;
   }
 
-  /** Each member knows its own address best. */
+  /** Records the members' addresses from the newest map. The sender's own address overrides the map's. */
   #noteMembers({ epoch, nodes }: ClusterMap, sender: NodeDescription): void {
     if (epoch > this.#newestEpoch) {
       this.#newestEpoch = epoch;
@@ -268,12 +269,12 @@ export class Formation {
       this.#members.set(sender.id, sender.grpc);
   }
 
-  /** `join`: the first nodes according to a member. */
+  /** Adopts the map if it includes this incarnation of the node. `join` lists the first nodes according to a member. */
   #adopt(map: ClusterMap, join: readonly string[]): void {
     const { self } = this.#host;
     const known = map.nodes.find((node) => node.id === self.id);
     if (known === undefined) {
-      // This node's hello asks for admission; a later answer has the map that includes it.
+      // This node's hello asks for admission; a later response has the map that includes it.
       if (join.includes(self.grpc)) this.#joinsOthers = true;
       if (this.#joinsOthers) return;
       this.#fail(
@@ -283,7 +284,7 @@ export class Formation {
         ),
       );
     } else if (known.incarnation !== self.incarnation) {
-      // This node's hello asks for admission again; a later answer has the map that records it.
+      // This node's hello asks for readmission; a later response has the map that records it.
       this.#lostDisk = true;
     } else {
       this.#done = true;
@@ -297,7 +298,7 @@ export class Formation {
     const nodes = areAllHere ? this.#join.map((address) => this.#heard.get(address)!) : this.#votes.founders;
     const { self, buckets, users } = this.#host;
     const { name: clusterName, replicas, placement } = this.#host.cluster;
-    // A node that has voted only for others joins them once one of them has the map.
+    // A node that is not among the decided founders joins them once one of them has the map.
     if (nodes?.some(({ incarnation }) => incarnation === self.incarnation) !== true) return;
     const missing = this.#join.length - nodes.length;
     if (new Set(nodes.map((node) => node.id)).size !== nodes.length) {

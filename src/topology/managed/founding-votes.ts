@@ -4,7 +4,7 @@
  * majority has accepted it in one ballot. Votes are part of the hellos, which all first nodes repeat.
  *
  * Before any vote, a node that has heard all first nodes computes the first map without a ballot (`formation.ts`). Together the
- * two ways never begin two clusters:
+ * two paths never form two clusters:
  * - two majorities share a node, which keeps its vote on disk, so two ballots never decide different values;
  * - a missing node that has computed a map without a ballot had a hello without a vote from every other node. So a ballot counts
  *   only when, for each first node outside of it, a node inside has never contacted it; and a node that has voted says so in
@@ -55,7 +55,7 @@ export class FoundingVotes {
     return Math.floor(this.#join.length / 2) + 1;
   }
 
-  /** Opens a ballot above all known ones. `unmet`: the first nodes that this one has never contacted. */
+  /** Opens a ballot above all known ones. `unmet` lists the first nodes that this one has never contacted. */
   propose(unmet: readonly string[]): void {
     const count = this.#join.length;
     const highest = Math.max(0, ...[...this.#voters.values()].map(({ vote }) => vote.ballot));
@@ -79,7 +79,7 @@ export class FoundingVotes {
     this.#decideValue();
   }
 
-  /** The nodes with which the cluster begins; undefined: not decided yet, as far as this node knows. */
+  /** The nodes with which the cluster forms, or undefined while this node knows of no decision. */
   get founders(): readonly NodeDescription[] | undefined {
     for (const { vote } of this.#voters.values()) {
       const { accepted } = vote;

@@ -56,10 +56,10 @@ export class ManagedTopology implements Topology {
   readonly #departure: Departure;
   /** Groups whose completed change of members is being reported to the map. */
   readonly #settling = new Set<number>();
-  /** The number of nodes needed to change the map, in words. */
+  /** The number of nodes needed to change the map, as text for messages. */
   readonly #deciders: string;
 
-  /** `decider`: changes the map on this node; absent: the replica of group 0 does. */
+  /** `decider` changes the map on this node. Without it, the replica of group 0 does. */
   constructor(host: TopologyHost, decider?: MapDecider) {
     const { env, logger, self, peers, known, cluster } = host;
     this.#host = host;
@@ -111,7 +111,10 @@ export class ManagedTopology implements Topology {
     this.#ownEntry = new OwnEntry(host, this.#administration, { ...self, configured });
   }
 
-  /** Does nothing while this node is connected to the other one: the caller may be the only one that cannot reach it. */
+  /**
+   * Gives up the data that only this other node may have. Does nothing while this node is connected to it: the caller may be the
+   * only one that cannot reach it.
+   */
   async #giveUp(id: NodeId): Promise<void> {
     const { self, peers } = this.#host;
     if (id === self.id || peers.connected(id)) return;
@@ -188,7 +191,7 @@ export class ManagedTopology implements Topology {
       if (entrances.length > 0) this.#host.peers.introduce(entrances);
       return belongs;
     }
-    // A node that asks to join learns from the answer that this is another cluster.
+    // Respond to a node that asks to join, so that it learns that this is another cluster.
     if (hello.clusterName !== this.#host.cluster.name)
       return hello.map === '' && !hello.join.includes(hello.node.grpc);
     const mapWithoutSelf = this.#departure.mapWithoutSelf(hello);
@@ -262,7 +265,10 @@ export class ManagedTopology implements Topology {
   }
 }
 
-/** Unreadable JSON counts as a bad frame: its link is closed, and nothing else happens. A map of a newer version ends the node. */
+/**
+ * Runs `read`, and treats unreadable JSON as a bad frame: its link is closed, and nothing else happens. A map of a newer version
+ * stops the node.
+ */
 export function parsed<Result>(read: () => Result): Result {
   try {
     return read();

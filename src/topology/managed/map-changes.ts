@@ -22,7 +22,7 @@ export interface MapChangesHost {
   readonly conditions: Conditions;
   readonly known: KnownMap;
   readonly peers: PeerHub;
-  /** Undefined: the node serves. */
+  /** Returns why the node does not serve, or undefined if it does. */
   notServing(): string | undefined;
 }
 
@@ -43,7 +43,7 @@ export class MapChanges implements BucketAdministration {
       );
     } catch (error) {
       const { conditions, known } = this.#host;
-      // The caller may go on to use the bucket, which another node may have created a moment ago.
+      // Wait until this node knows the bucket: the caller may go on to use it, and another node may have created it a moment ago.
       if (error instanceof QuoinError && error.code === 'BUCKET_EXISTS')
         await conditions.until(() => known.bucketsByName.has(bucket.name), LIMITS.requestTimeoutMs);
       throw error;
@@ -61,7 +61,7 @@ export class MapChanges implements BucketAdministration {
     await this.#change({ change: 'drop-bucket', name }, ({ id }) => this.#known(id) === undefined);
   }
 
-  /** Removes everything of an eventual bucket up to this version. */
+  /** Removes all records of an eventual bucket up to this version. */
   async flush(name: string, version: number): Promise<BucketDescription> {
     return this.#change(
       { change: 'flush-bucket', name, version },

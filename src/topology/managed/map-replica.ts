@@ -52,7 +52,7 @@ export class MapReplica extends Replica<never> implements MapDecider {
     for (const pending of gathered) {
       const { requestId } = pending;
       const answer = this.#state.answerTo(requestId);
-      // The asking node repeats a request that takes long. Proposing it again would only delay all others.
+      // The requesting node retries a request that takes long. Proposing it again would only delay all others.
       if (answer !== undefined) pending.answer(answer);
       else if (this.#proposed.has(requestId)) this.#proposed.set(requestId, pending);
       else this.#propose(pending, nowMs);
@@ -85,14 +85,17 @@ export class MapReplica extends Replica<never> implements MapDecider {
     return this.#state.encode();
   }
 
-  /** The head of the state includes everything. */
+  /** The snapshot metadata (`head`) is the whole state, so there are no slots to fetch. */
   override replaceState(head: Buffer): Fingerprints {
     this.#state.restore(head);
     this.#onMap(this.#state.map);
     return new Map();
   }
 
-  /** The map may not change for a long time, and a member that has lost its state only accepts a snapshot of a later entry. */
+  /**
+   * Appends an empty entry, because the map may not change for a long time, and a member that has lost its state only accepts a
+   * snapshot of a later entry.
+   */
   protected override moveOn(): void {
     const { commitIndex, lastIndex } = this.status();
     if (commitIndex === lastIndex) this.core.propose(Buffer.alloc(0), this.host.env.clock.monotonicMs());
@@ -103,7 +106,7 @@ export class MapReplica extends Replica<never> implements MapDecider {
   override refuseRead(): void {}
 }
 
-/** Opens this node's replica of group 0, whose log changes `first`, the first map that this node had. */
+/** Opens this node's replica of group 0. Its log is applied on top of `first`, the first map that this node had. */
 export function openMapReplica(
   host: ReplicaHost,
   recover: RecoverGroup,

@@ -1,4 +1,4 @@
-/** What the parts that let nodes in and out need of the node. */
+/** The parts of the node that admitting and removing members needs. */
 import type { Logger } from '../../base/logger.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { NodeDescription } from '../../cluster/map.js';

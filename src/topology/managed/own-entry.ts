@@ -4,10 +4,10 @@
  * map.
  *
  * Invariants:
- * - a moved node first asks at its old address: when a process with its id and incarnation answers, this node runs on a copy of
+ * - a moved node first probes its old address: when a process with its id and incarnation responds, this node runs on a copy of
  *   that one's data and does not start;
  * - the node itself reports its configuration repeatedly until the map agrees; so late changes are corrected. When the cluster
- *   refuses the configuration, or does not apply it yet, the log has the reason.
+ *   rejects the configuration, or does not apply it yet, the reason is logged.
  */
 import { QuoinError } from '../../base/errors.js';
 import { arrangementOf } from '../../cluster/arrangement.js';
@@ -22,7 +22,7 @@ const RETRY_MS = 1000;
 const SECOND_PROCESS_REMEDY =
   'Stop one of the two processes. A copy of a cluster must not reach the original when it starts for the first time at other addresses; its own cluster map has these from then on.';
 
-/** This process may not take part: another one has its id and its data, and was there before. */
+/** Returns the error for a process that may not take part, because another one with the same id and data was there first. */
 export function secondProcess(message: string): QuoinError {
   return new QuoinError('WRONG_CLUSTER', message, { remedy: SECOND_PROCESS_REMEDY });
 }
@@ -30,11 +30,11 @@ export function secondProcess(message: string): QuoinError {
 export class OwnEntry {
   readonly #host: MembersHost;
   readonly #administration: Pick<Administration, 'moveNode' | 'configureNode'>;
-  /** The node's present configuration. */
+  /** The node's current configuration. */
   readonly #self: NodeDescription;
   #isChanging = false;
   #nextTryMs = 0;
-  /** Epoch of the map with which the cluster refused the configuration: another map may allow it. */
+  /** The epoch of the map at which the cluster rejected the configuration. A later map may allow it. */
   #refusedEpoch = 0;
   #lastWarning = '';
 
@@ -100,7 +100,7 @@ export class OwnEntry {
             `the cluster does not take over the changed configuration of this node: ${error.message}`,
           );
         }
-        // No node can decide now, or the answer was lost: the next tick checks the map again.
+        // No node can decide now, or the response was lost. The next tick checks the map again.
         else this.#host.logger.debug({ error: String(error) }, 'the cluster map was not changed');
       })
       .finally(() => {
@@ -108,7 +108,7 @@ export class OwnEntry {
       });
   }
 
-  /** Logs a warning once, as long as it stays the same. Empty: there is nothing to warn of. */
+  /** Logs a warning once, as long as it stays the same. An empty string clears the warning. */
   #warn(warning: string): void {
     if (warning === this.#lastWarning) return;
     this.#lastWarning = warning;

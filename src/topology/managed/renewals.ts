@@ -1,10 +1,10 @@
 /**
- * Admits a node again that has lost its disk: it introduces itself with an id that the map knows and an incarnation that it does
+ * Readmits a node that has lost its disk: it introduces itself with an id that the map knows and an incarnation that it does
  * not. The map then records the new incarnation and that the node has lost its promises: for the groups it is a new member
  * (`memberIdOf`), which their leaders add.
  *
  * Invariants:
- * - a node whose known incarnation is still heard of is not replaced: a second one was started by mistake;
+ * - a node whose known incarnation is still heard from is not replaced: a second one was started by mistake;
  * - a new incarnation replaces only the one that was known at the time of the request: otherwise a node that has lost its disk
  *   twice would be excluded for good when the first renewal comes after the second.
  */
@@ -48,7 +48,7 @@ export class Renewals {
     );
     this.#renew(node, recorded.incarnation)
       .catch((error: unknown) => {
-        // Another node may have made the change, or none can decide now: the node asks again.
+        // Another node may have made the change, or none can decide now. Either way the node retries.
         logger.debug({ peer: node.id, error: String(error) }, 'the node was not let in');
       })
       .finally(() => this.#underWay.delete(node.incarnation));

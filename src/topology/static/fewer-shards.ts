@@ -1,12 +1,12 @@
 /**
- * How a static store gets half as many shards: shard i + N gives its slots back to shard i of N.
+ * How a static store halves its shards: shard i + N migrates its slots back to shard i of N.
  *
- *   withHalf       the nodes of the second half are leaving, and their slots begin to move
- *   withEmpty      the primary of such a shard has seen that the nodes of the other shard have everything
- *   withoutLeavers all these shards are empty: they go from the map, and their nodes end
+ * - `withHalf`: the nodes of the second half are leaving, and their slots begin to move;
+ * - `withEmpty`: the primary of such a shard has seen that the nodes of the target shard have everything;
+ * - `withoutLeavers`: all these shards are empty, so they are removed from the map, and their nodes stop.
  *
- * Invariant: a node that leaves never takes itself from its map. It ends when a node that stays sends it the map without it, so
- * the others know by then.
+ * Invariant: a leaving node never removes itself from its map. It stops when a remaining node sends it the map without it, so the
+ * others know by then.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { ClusterMap } from '../../cluster/map.js';
@@ -24,13 +24,13 @@ export function withHalf(map: ClusterMap): ClusterMap {
   return withShardCount({ ...map, nodes }, count);
 }
 
-/** `group`: one that leaves and holds no slots any more. */
+/** Marks a leaving group as holding no more slots. */
 export function withEmpty(map: ClusterMap, group: number): ClusterMap {
   const groups = map.groups.map((known) => (known.id === group ? { ...known, isEmpty: true } : known));
   return { ...map, groups, epoch: map.epoch + 1 };
 }
 
-/** Undefined: no shard leaves, or one of those that do still holds something. */
+/** Returns the map without the leaving shards, or undefined if none is leaving, or one of them still holds data. */
 export function withoutLeavers(map: ClusterMap): ClusterMap | undefined {
   const count = shardCountOf(map);
   const leaving = map.groups.slice(count);

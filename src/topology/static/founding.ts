@@ -1,8 +1,8 @@
 /**
  * How a node without a map gets one. If the store already exists, any of its nodes has the map and admits this one. Otherwise the
- * store begins: once all nodes of the file have introduced themselves, all compute the same first map.
+ * store is bootstrapped: once all nodes of the file have introduced themselves, all compute the same first map.
  *
- * Invariant: no node begins a store whose data another node may have. So the very first start, and only that, waits for all
+ * Invariant: no node bootstraps a store whose data another node may have. So the very first start, and only that, waits for all
  * nodes.
  */
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
@@ -40,7 +40,7 @@ export class Founding {
     return this.#obstacle;
   }
 
-  /** Handles the hello of another node, which has the same file or a compatible one. `map`: the sender's map. */
+  /** Handles the hello of another node, which has the same file or a compatible one. `map` is the sender's map. */
   receive({ node }: Hello, map: ClusterMap | undefined): void {
     const { self, file, onMap } = this.#options;
     if (map === undefined) {
@@ -52,7 +52,7 @@ export class Founding {
     if (known?.incarnation === self.incarnation) onMap(map);
     else if (known === undefined)
       this.#obstacle = `the store has ${map.groups.length} shards, and this one is not among them: \`quoin cluster reshard\` adds the shards of ${file.name}`;
-    // The answer to a later hello has the map that includes this node again.
+    // The response to a later hello has the map that includes this node again.
     else this.#obstacle = 'waiting to be let in again: this node has come without its data';
   }
 

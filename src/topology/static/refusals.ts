@@ -1,6 +1,6 @@
 /**
- * The answer of a static store to a command that would change the content of its files: names the file and the key with the
- * setting.
+ * The error with which a static store rejects a command that would change what its files define. It names the file and the key of
+ * the setting.
  *
  * A file of shards (`Shard:`) has no key for buckets and users. They belong in a configuration, which then lists the shards too.
  */

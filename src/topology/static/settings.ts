@@ -35,7 +35,7 @@ function isShard(value: unknown): value is ShardDescription {
   );
 }
 
-/** Undefined: these are the settings of another topology. */
+/** Returns undefined for the settings of another topology. */
 function decodeSettings(text: string): Settings | undefined {
   let value: unknown;
   try {
@@ -54,9 +54,9 @@ function decodeSettings(text: string): Settings | undefined {
 }
 
 /**
- * A difference: its name, the key and both values; undefined: the files are compatible. `isBeginning`: neither node has data, so
- * neither file can be an older one. `leastShards`: the smallest number of shards that the store has had. Later shards may have
- * other nodes than an older file lists.
+ * Describes a difference with its name, the key and both values. Returns undefined if the files are compatible. `isBeginning`
+ * means that neither node has data, so neither file can be an older one. `leastShards` is the smallest number of shards that the
+ * store has had; later shards may have other nodes than an older file lists.
  */
 export function differenceOfSettings(
   file: StoreFile,

@@ -40,13 +40,13 @@ import { groupOfShard, isDoubled, nodesOf, type ShardDescription } from './shard
 /** The buckets for SELECT 1 and 2 are of kinds that this topology cannot hold. */
 const FIRST_OWN_BUCKET = 3;
 
-/** With this many members, a majority is left when one is gone. */
+/** The smallest shard that can elect its primary: with this many members, a majority is left when one is gone. */
 const LEAST_ELECTING = 3;
 
 /** The content of the file. */
 export interface StoreFile {
   readonly name: string;
-  /** A file that lists only shards, without buckets and users. */
+  /** Whether the file lists only shards, without buckets and users. */
   readonly hasShardsAlone?: boolean;
   readonly shards: readonly ShardDescription[];
   readonly buckets: readonly BucketSpecification[];
@@ -61,7 +61,7 @@ function homeOf(slot: number, shardCount: number): number {
   return groupOfShard(shardOf(slot, shardCount));
 }
 
-/** The map that all nodes compute when the store begins. `nodes`: all nodes of the file, from their hellos. */
+/** Returns the map that all nodes compute when the store is bootstrapped. `nodes` holds all nodes of the file, from their hellos. */
 export function firstShardMap(
   clusterName: string,
   { name, shards, buckets, users }: StoreFile,
@@ -90,7 +90,7 @@ export function firstShardMap(
   return mayElect ? { ...map, groups: map.groups.map(electing) } : map;
 }
 
-/** The shard, whose members replace their primary by themselves if there are enough of them. */
+/** Marks a shard as electing its primary automatically, if it has enough members. */
 function electing(group: GroupDescription): GroupDescription {
   return group.members.length < LEAST_ELECTING ? group : { ...group, elects: true };
 }
@@ -104,7 +104,7 @@ export function shardCountOf(map: Pick<ClusterMap, 'shardCounts' | 'groups'>): n
   return shardCountsOf(map).at(-1)!;
 }
 
-/** Does the store still get its present number of shards? */
+/** Returns whether the store is still being resharded to its current number of shards. */
 export function isResharding(map: ClusterMap): boolean {
   return map.moves !== undefined || map.groups.length > shardCountOf(map);
 }
@@ -114,7 +114,7 @@ export function shardsOf(map: ClusterMap): ShardDescription[] {
   return described(map, map.groups.slice(0, shardCountOf(map)));
 }
 
-/** Shards that the store is to have no longer, while they still hold something. */
+/** Returns the shards that are being removed from the store, and still hold data. */
 export function leavingShardsOf(map: ClusterMap): ShardDescription[] {
   return described(map, map.groups.slice(shardCountOf(map)));
 }
@@ -147,7 +147,7 @@ function groupsOf(
   });
 }
 
-/** New nodes have not introduced themselves yet. */
+/** Returns the nodes of the shards. New ones have no incarnation, since they have not introduced themselves yet. */
 function nodesFor(
   shards: readonly ShardDescription[],
   known: readonly NodeDescription[],
@@ -160,8 +160,9 @@ function nodesFor(
 }
 
 /**
- * The bucket `default`, if no file describes it: it keeps what it has. In a new store its writes wait for a replica where that lets
- * every shard replace its primary, and otherwise only for the primary, so that a shard continues without its only replica.
+ * Sets `acks` for the bucket `default` if no file describes it. An existing bucket keeps its setting. In a new store, writes wait
+ * for a replica if that lets every shard elect a new primary, and otherwise only for the primary, so that a shard continues
+ * without its only replica.
  */
 function withAcks(
   specification: BucketSpecification,
@@ -173,7 +174,10 @@ function withAcks(
   return { ...specification, primary: known?.primary ?? { acks } };
 }
 
-/** Buckets keep their numbers, and stay when they are missing in the file: a typing error must not delete data. */
+/**
+ * Applies the buckets of the file to the map. Buckets keep their numbers, and stay when they are missing from the file: a typo
+ * must not delete data.
+ */
 function withBuckets(
   map: ClusterMap,
   specifications: readonly BucketSpecification[],
@@ -303,14 +307,14 @@ export function mapWithFile(map: ClusterMap, { name, shards, buckets, users }: S
   return contentOf(next) === contentOf(map) ? map : { ...next, epoch: next.epoch + 1 };
 }
 
-/** Notes the hello of a node that the map has without a data directory, or with another one. */
+/** Records the incarnation from the hello of a node that the map lists without one, or with another one. */
 export function withNode(map: ClusterMap, { id, incarnation }: NodeDescription): ClusterMap {
   const { members = [] } = map.groups.find((group) => group.members.includes(id)) ?? {};
   const nodes = map.nodes.map((node) => {
     if (node.id !== id) return node;
     if (node.incarnation === '') return { ...node, incarnation };
     const renewed = { ...node, incarnation, renewals: (node.renewals ?? 0) + 1 };
-    // Under its old name the node could become leader without data, although the others have it.
+    // Under its old member id the node could become leader without data, although the others have it.
     return members.length > 1 ? { ...renewed, forgot: true } : renewed;
   });
   return { ...map, nodes, epoch: map.epoch + 1 };
@@ -357,14 +361,17 @@ function contentOf({ nodes, groups, shardCounts, buckets, users, slotOwners, lev
 }
 
 /**
- * The number of shards that two maps have in common. Between them the store may have got fewer shards and more again, whose nodes
- * have nothing to do with earlier ones of the same name.
+ * The number of shards that two maps have in common. Between them the store may have shrunk and grown again, and the nodes of the
+ * new shards are unrelated to earlier ones of the same name.
  */
 function sharedCountOf(older: ClusterMap, newer: ClusterMap): number {
   return Math.min(...shardCountsOf(newer).slice(shardCountsOf(older).length - 1));
 }
 
-/** Has the node's shard left the store since the older map? Then a later shard may have the name, and other nodes. */
+/**
+ * Returns whether the node's shard has left the store since the older map. A later shard may then have the same name, and other
+ * nodes.
+ */
 export function isOfFormerShard(
   { id, incarnation }: Pick<NodeDescription, 'id' | 'incarnation'>,
   older: ClusterMap,
@@ -375,7 +382,10 @@ export function isOfFormerShard(
   return shard >= sharedCountOf(older, newer) && known?.incarnation !== incarnation;
 }
 
-/** Negative: the first map is older. Once shards have gone, a map without them is newer than one that still has them. */
+/**
+ * Compares two maps; the result is negative if `left` is older. Once shards have been removed, a map without them is newer than
+ * one that still has them.
+ */
 function order(left: ClusterMap, right: ClusterMap): number {
   return (
     movementTo(shardCountsOf(left)) - movementTo(shardCountsOf(right)) ||

@@ -7,7 +7,7 @@ import { formatAddress, isWildcardHost, parseAddress } from '../../base/address.
 import { LIMITS } from '../../base/limits.js';
 import type { NodeId } from '../../protocol/log-core.js';
 
-/** The index of a shard is its place in the list. */
+/** The index of a shard is its position in the list. */
 export interface ShardDescription {
   readonly name: string;
   /** HTTP address of the primary. */
@@ -26,14 +26,14 @@ export interface ShardNode {
   readonly grpc: string;
 }
 
-/** An error in a list of shards. `key`: of the shard at `index`. */
+/** An error in a list of shards, at the field `key` of the shard at `index`. */
 export interface ShardFault {
   readonly index: number;
   readonly key: keyof ShardDescription;
   readonly message: string;
 }
 
-/** Difference between the HTTP port and the port for Redis clients, and the port for gRPC clients and other nodes. */
+/** Offsets from the HTTP port: to the port for Redis clients, and to the port for gRPC clients and other nodes. */
 const RESP_OFFSET = -1000;
 const GRPC_OFFSET = 1000;
 
@@ -103,7 +103,7 @@ function faultsOfEach(shards: readonly ShardDescription[]): ShardFault[] {
   });
 }
 
-/** All errors in a list of shards; empty: there are none. */
+/** Returns all errors in a list of shards. */
 export function faultsOf(shards: readonly ShardDescription[]): ShardFault[] {
   const faults = faultsOfEach(shards);
   if (faults.length > 0) return faults;
@@ -136,8 +136,8 @@ function valueText(value: string | readonly string[]): string {
 }
 
 /**
- * The first difference between two lists of shards for the same store, as readable text: `here` is the reader's list. Undefined:
- * they agree. One list may be from before the store was resharded, and then has the first half of the other's shards.
+ * Describes the first difference between two lists of shards for the same store, or returns undefined if they agree. `here` is
+ * this node's list. One list may be from before the store was resharded, and then has the first half of the other's shards.
  */
 export function differenceBetween(
   here: readonly ShardDescription[],
@@ -152,7 +152,7 @@ export function differenceBetween(
   return `there are ${here.length} shards here and ${there.length} there`;
 }
 
-/** Can a store with `before` shards get to `after` by doubling? */
+/** Returns whether a store with `before` shards can reach `after` by doubling. */
 export function isDoubled(before: number, after: number): boolean {
   let count = before;
   while (count > 0 && count < after) count *= 2;

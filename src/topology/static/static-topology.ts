@@ -3,7 +3,7 @@
  * follows from the file and from the events that it has seen (`shard-map.ts`), and nodes merge their maps whenever they are in
  * contact.
  *
- * Nodes with different files would send each other the wrong keys: they refuse each other, and report where the files differ.
+ * Nodes with different files would send each other the wrong keys: they reject each other, and report where the files differ.
  */
 
 import { DecodeError } from '../../base/bytes.js';
@@ -41,13 +41,13 @@ import {
 } from './shard-map.js';
 import { differenceBetween, nodesOf, type ShardDescription } from './shards.js';
 
-/** A data directory is gone when its node has been silent for this time. */
+/** A node's former incarnation counts as gone when it has been silent for this long. */
 const GONE_MS = 2000;
-/** An answer takes at most this time to arrive. */
+/** A response takes at most this long to arrive. */
 const ANSWERED_MS = 300;
 /**
- * Interval at which maps are sent while slots move: two nodes that have each noted another arrival have the same epoch, and would
- * not notice.
+ * Interval at which maps are sent while slots move: two nodes that have each recorded a different migration have the same epoch,
+ * and would not notice.
  */
 const SHARE_MS = 1000;
 
@@ -105,7 +105,10 @@ export class StaticTopology implements Topology {
     this.shards = { reshard: async (wanted) => this.#reshard(wanted) };
   }
 
-  /** The nodes of the file, until this node has a map: the file may list shards that the store has no longer. */
+  /**
+   * The addresses from the file until this node has a map, then those of the map, since the file may list shards that the store
+   * no longer has.
+   */
   get contacts(): readonly string[] {
     const { current } = this.#host.known;
     return current === undefined
@@ -201,7 +204,10 @@ export class StaticTopology implements Topology {
     return true;
   }
 
-  /** A node that only asks still gets an answer, and finds the difference in it. */
+  /**
+   * Rejects a node whose file or data differs. If it wants a response it still gets one, from which it detects the difference
+   * itself.
+   */
   #refuse({ node, wantsAnswer }: Hello, difference: string): boolean {
     if (this.#differences.get(node.id) === difference) return wantsAnswer;
     this.#differences.set(node.id, difference);
@@ -209,7 +215,7 @@ export class StaticTopology implements Topology {
     const message = `${node.id} at ${node.http} is refused, because ${difference}`;
     const remedy = `Give all nodes the same ${this.#file.name}, then start them again.`;
     if (this.#host.notServing() === undefined) logger.error({ peer: node.id }, message);
-    // The other node should get its answer first, so that it can report the same.
+    // Delay the failure, so that the other node gets its response first and can report the same error.
     else
       env.clock.setTimer(ANSWERED_MS, () =>
         this.#host.onFailure(new QuoinError('WRONG_CLUSTER', message, { remedy })),
@@ -239,7 +245,7 @@ export class StaticTopology implements Topology {
     this.#host.pump.schedule();
   }
 
-  /** The map itself tells the node of a shard that has gone. */
+  /** Sending the map is enough to tell a node that its shard has been removed. */
   dismiss(peer: NodeId): void {
     this.#sendMap(peer);
   }
@@ -275,7 +281,7 @@ export class StaticTopology implements Topology {
     for (const peer of peers.peerIds()) this.#sendMap(peer);
   }
 
-  /** The map after what this node knows of shards that the store gives up. */
+  /** Returns the map updated with what this node knows about the shards that are being removed. */
   #withoutEmptyShards(map: ClusterMap): ClusterMap {
     const { self } = this.#host;
     const own = map.groups.find(({ members }) => members.includes(self.id));
@@ -289,7 +295,10 @@ export class StaticTopology implements Topology {
   }
 }
 
-/** An unreadable map counts as a bad frame: its link is closed, and nothing else happens. One of a newer version ends the node. */
+/**
+ * Decodes a map. An unreadable one counts as a bad frame: its link is closed, and nothing else happens. One of a newer version
+ * stops the node.
+ */
 function decoded(body: Buffer): ClusterMap {
   try {
     return decodeMap(body);

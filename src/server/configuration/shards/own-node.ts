@@ -1,6 +1,6 @@
 /**
  * Derives the configuration of one node from the shards of a static store: its id, the addresses it listens on, and the other
- * nodes. The keys that say this in other topologies are not needed here, and must not contradict the shards.
+ * nodes. The keys that set these in other topologies are not needed here, and must not contradict the shards.
  */
 import { formatAddress, parseAddress, splitAddress } from '../../../base/address.js';
 import { QuoinError } from '../../../base/errors.js';
@@ -13,7 +13,10 @@ import type { ConfigurationDocument } from '../schema.js';
 /** Options of the command line that describe this node. In a static store they select a node of the file. */
 export interface NodeChoice {
   readonly shard?: string | undefined;
-  /** The address of the replica. True: the replica at `httpAddress`, or the only one of the shard. Absent: this node is the primary. */
+  /**
+   * The address of the replica, or `true` for the replica at `httpAddress` or the shard's only replica. Absent if this node is
+   * the primary.
+   */
   readonly replica?: string | true | undefined;
   readonly httpAddress?: string | undefined;
   /** The engine of the buckets that every cluster has and the file does not describe. */

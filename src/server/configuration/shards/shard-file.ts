@@ -48,7 +48,7 @@ const KEYS: ReadonlyMap<string, string> = new Map(
   ['Shard', 'Name', 'Index', 'Address', 'Replicas'].map((key) => [key.toLowerCase(), key]),
 );
 
-/** Renames the keys to the schema's spelling. Unknown and repeated keys stay as they are, so that the schema refuses them. */
+/** Renames the keys to the schema's spelling. Unknown and repeated keys stay as they are, so that the schema rejects them. */
 function withKnownKeys(value: unknown): unknown {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
   const record: Record<string, unknown> = {};
@@ -83,7 +83,7 @@ function documentsIn(text: string, fileName: string): ConfigurationSource[] {
   throw error;
 }
 
-/** The place of a complaint about one shard, as opposed to the file as a whole. */
+/** A complaint about one shard, with the YAML document that it refers to. */
 interface Placed {
   readonly source: ConfigurationSource;
   readonly complaint: Complaint;
@@ -113,8 +113,8 @@ function misnumbered(shards: readonly Shard[], sources: readonly ConfigurationSo
 }
 
 /**
- * Addresses are compared as text, so equal ones must be written alike. Text that is not an address stays unchanged, and is
- * refused as the file has it.
+ * Normalizes an address, because addresses are compared as text. Text that is not an address stays unchanged, so that the error
+ * quotes it as written.
  */
 function normalAddress(text: string): string {
   const parsed = parseAddress(text.trim());
@@ -154,7 +154,7 @@ function scalar(address: string): string {
   return address.startsWith('[') ? `'${address}'` : address;
 }
 
-/** Writes the shards as such a file. `first` is the index of the first one, for shards that are added to others. */
+/** Formats the shards as a shard file. `first` is the index of the first one, for shards that are appended to others. */
 export function shardFileText(shards: readonly ShardDescription[], first = 0): string {
   return shards
     .map(({ name, address, replicas }, index) =>
@@ -170,7 +170,7 @@ export function shardFileText(shards: readonly ShardDescription[], first = 0): s
     .join('---\n');
 }
 
-/** Returns the text of such a file with the documents of the first `count` shards, as they are written. */
+/** Returns the text of a shard file reduced to the documents of the first `count` shards, as they are written. */
 export function textOfFirstShards(text: string, fileName: string, count: number): string {
   const documents = text.split(/^(?=---)/m);
   const kept = documents.filter((document) =>
