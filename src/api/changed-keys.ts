@@ -1,34 +1,37 @@
 /**
- * Which keys have changed, for caches in clients: one answer after the other, each from any node.
+ * Reports changed keys to client-side caches by long polling. Each poll may go to any node.
  *
- * An answer that is complete has everything that was acknowledged before the client asked. So the client knows for how long its cache has been right,
- * by its own clock and without a message in between.
+ * A complete response covers every write that was acknowledged before the client sent the request. So the client knows, by its
+ * own clock and without further messages, up to when its cache was valid.
  */
 import { LIMITS } from '../base/limits.js';
 import { type EventStream, notBegun } from './watching.js';
 
-/** For what has not been read when the time of the question is over. */
+/** Extra time to catch up if the stream is still behind when the request's wait time ends. */
 const PATIENCE_MS = 1000;
 
 export interface ChangedKey {
   readonly key: Buffer;
-  /** Of its last change. */
+  /** The version of the key's last change. */
   readonly version: number;
 }
 
 export interface ChangedKeys {
-  /** Each once. */
+  /** The changed keys, without duplicates. */
   readonly keys: readonly ChangedKey[];
-  /** For the next question. */
+  /** The position to send with the next request. */
   readonly position: string;
   readonly isComplete: boolean;
-  /** The changes behind the position are not known any more: the client forgets all keys, and asks without a position. */
+  /**
+   * Whether the changes after the position are no longer available. The client must drop all cached keys and poll again without a
+   * position.
+   */
   readonly isReset: boolean;
 }
 
 const RESET: ChangedKeys = { keys: [], position: '', isComplete: false, isReset: true };
 
-/** Answers when keys have changed, or when the time is over. `after`: where the stream begins. */
+/** Resolves when keys have changed or the wait times out. `after` is the position at which the stream starts. */
 export async function changedKeys(
   stream: EventStream,
   after: string | undefined,
@@ -46,7 +49,7 @@ export async function changedKeys(
       if (events.some(({ kind }) => kind === 'reset')) return RESET;
       for (const { changes } of events)
         for (const { key, version } of changes) keys.set(key.toString('latin1'), { key, version });
-      // Undefined while further events wait.
+      // `position` is undefined while more events are queued.
       const { position, isPresent } = stream;
       const last = events.at(-1);
       reached = position ?? (last === undefined ? reached : stream.textOf(last));

@@ -1,6 +1,6 @@
 /**
- * A command on a hash, list, set, sorted set or stream, in Redis's words. The typed handles of `quoin/client` and of embedded nodes send all their
- * methods this way: as `QUOIN.CALL`, as `POST /v1/commands/{bucket}`, or in a packet to the node's thread.
+ * A command on a hash, list, set, sorted set or stream, in Redis syntax. The typed handles of `quoin/client` and of embedded
+ * nodes send all their methods this way: as `QUOIN.CALL`, as `POST /v1/commands/{bucket}`, or in a packet to the node's thread.
  */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -33,7 +33,7 @@ const LONGEST_NAME_BYTES = 64;
 
 export interface CollectionCall {
   readonly definition: CommandDefinition;
-  /** The words after the name. */
+  /** The arguments after the command name. */
   readonly args: readonly Buffer[];
   /** The first of its keys. */
   readonly key: Buffer;
@@ -41,7 +41,7 @@ export interface CollectionCall {
 
 export interface CollectionTarget {
   readonly bucket: BucketDescription;
-  /** Of a lock that must be held. */
+  /** Fencing token: the write fails unless the token still holds its lock. */
   readonly token: number | undefined;
   readonly limits: Pick<Gateway, 'maxKeyBytes' | 'maxValueBytes'>;
 }
@@ -62,7 +62,7 @@ export function checkWordCount(count: number): void {
     throw new QuoinError('REQUEST_TOO_LARGE', `a command has at most ${LIMITS.maxArguments} words`);
 }
 
-/** Checks everything except the user's rights. `words`: the name and the arguments. Throws `QuoinError`. */
+/** Validates everything except the user's rights. `words` holds the command name and its arguments. Throws `QuoinError`. */
 export function collectionCallOf(
   words: readonly Buffer[],
   { bucket, token, limits }: CollectionTarget,
@@ -84,7 +84,7 @@ export function collectionCallOf(
   return { definition, args, key: args[keyIndex(shape, 0)]! };
 }
 
-/** A reply in the shapes of RESP2. A number past 2^53 loses its last digits. Throws an error that the reply contains. */
+/** Converts a reply to RESP2 shapes. Integers above 2^53 lose precision. Throws if the reply contains an error. */
 export function plainReplyOf(reply: Reply): PlainReply {
   if (reply === null || typeof reply === 'number' || Buffer.isBuffer(reply)) return reply;
   if (isArrayReply(reply)) return reply.map(plainReplyOf);

@@ -1,9 +1,10 @@
 /**
- * Waiting for a typed handle. The handle stands in line as the blocking command would (`server/waits`), but its turn only answers it: the handle then
- * takes the element with a command of its own. So a wait can be abandoned or repeated at any time without losing an element, and the command that
- * takes has its stamp and its token like any other write.
+ * Blocking operations for typed handles. The handle joins the wait queue as the blocking command would (`server/waits`), but a
+ * wake-up only notifies it: the handle then takes the element with a separate command. So a wait can be abandoned or retried at
+ * any time without losing an element, and the command that takes it carries an idempotency key and a fencing token like any other
+ * write.
  *
- * The price: until that command has run, the next waiters get a turn for the same element, find nothing, and wait again.
+ * The cost is that until that command has run, the next waiters are woken for the same element, find nothing, and wait again.
  */
 import { QuoinError } from '../base/errors.js';
 import type { Request, Route } from '../replication/request.js';
@@ -17,7 +18,7 @@ import { errorOfReply } from './gateway.js';
 
 const READY = 1;
 
-/** Answers the attempts of a wait without running them. */
+/** A route that completes a waiter's attempts with `READY` instead of running the command. */
 class DryRoute implements Route {
   readonly #node: NodeServer;
   readonly #waiting: Waiting;
@@ -43,7 +44,7 @@ export interface TurnWish {
   readonly guard?: RightsGuard;
 }
 
-/** Resolves to true when the command would get something or fail, and to false when the time is over. Rejects with `QuoinError`. */
+/** Resolves to true when the command would return an element or fail, and to false on timeout. Rejects with `QuoinError`. */
 export async function awaitTurn(
   node: NodeServer,
   { bucket, call, waitMs, signal, guard }: TurnWish,

@@ -17,7 +17,7 @@ export interface ConnectionEnds {
   readonly localPort?: number | undefined;
 }
 
-/** Absent: no limit. */
+/** Connection limits. An absent limit means unlimited. */
 export interface PlaceLimits {
   readonly maxConnectionsPerAddress?: number | undefined;
   readonly maxConnectionsPerUser?: number | undefined;
@@ -32,7 +32,7 @@ class Counts<Key> {
     this.#most = most;
   }
 
-  /** False: the limit is reached. */
+  /** Increments the count. Returns false instead if the limit is reached. */
   add(key: Key): boolean {
     const count = this.#counts.get(key) ?? 0;
     if (count >= this.#most) return false;
@@ -61,7 +61,7 @@ export class ConnectionPlaces {
     this.#ofUsers = new Counts(maxConnectionsPerUser);
   }
 
-  /** Counts a connection until it closes. False: there are too many from its address. */
+  /** Counts a connection until it closes. Returns false if its address already has too many connections. */
   enter(socket: Socket): boolean {
     const { remoteAddress } = socket;
     // The connection has closed already.
@@ -78,7 +78,10 @@ export class ConnectionPlaces {
     return true;
   }
 
-  /** Counts a connection for the user who has logged in on it; undefined: the user has logged out. Throws OVERLOADED when the user has too many. */
+  /**
+   * Counts a connection toward the user who logged in on it; `account` is undefined after a logout. Throws OVERLOADED when the
+   * user has too many connections.
+   */
   logIn(connection: ConnectionEnds, account: object | undefined): void {
     const name = nameOf(connection);
     if (!this.#users.has(name) || this.#users.get(name) === account) return;

@@ -93,7 +93,10 @@ function parseIndex(cursor = '0'): number {
   return Number(cursor);
 }
 
-/** A scan gives an inline collection whole. Its cursor is the hash of the next member, so a page can end before any of them. */
+/**
+ * Trims a page to the limit, because a scan returns an inline collection whole. The scan cursor is the hash of the next member,
+ * so a page can end before any member.
+ */
 function cutScanned(page: ElementPage, limit: number): ElementPage {
   if (page.elements.length <= limit) return page;
   const hashes = page.elements.map(({ name }) => hash32(name)).sort((left, right) => left - right);

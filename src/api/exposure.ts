@@ -5,7 +5,7 @@ import type { AccessControl } from './access/access-control.js';
 export interface ExposureOptions {
   readonly listen: Readonly<Record<string, string>>;
   readonly hasTls: boolean;
-  /** No command changes users. */
+  /** Whether users are defined in the configuration file only, so that no command can change them. */
   readonly hasUsersInFile?: boolean;
   readonly access: AccessControl;
 }

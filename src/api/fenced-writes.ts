@@ -1,6 +1,6 @@
 /**
- * Writes under the token of a lock: the store carries them out only while the token holds its lock (`src/store/locks.ts`). Check and write are one
- * command of the log.
+ * Writes with a fencing token: the store applies them only while the token holds its lock (`src/store/locks.ts`). The check and
+ * the write are one command in the log.
  */
 import { placesOf } from '../base/key-places.js';
 import type { Completion, Request } from '../replication/request.js';
@@ -10,7 +10,7 @@ import { ErrorReply, isArrayReply, type Reply } from '../store/reply.js';
 import { encodeTransaction } from '../store/transaction.js';
 import type { BucketDescription } from '../store/types.js';
 
-/** Why a bucket cannot check tokens; undefined: it can. */
+/** Returns an error if the bucket cannot check fencing tokens, otherwise undefined. */
 export function refusalOfToken(bucket: BucketDescription): ErrorReply | undefined {
   if (placesOf(bucket).areTogether) return undefined;
   return ErrorReply.of(
@@ -19,7 +19,7 @@ export function refusalOfToken(bucket: BucketDescription): ErrorReply | undefine
   );
 }
 
-/** The arguments of `quoin.exec` for one command under a token. */
+/** Returns the arguments of `quoin.exec` for one command with a fencing token. */
 export function fencedArguments(
   { bucket, definition, args }: Pick<Request, 'bucket' | 'definition' | 'args'>,
   token: number,
@@ -27,7 +27,7 @@ export function fencedArguments(
   return encodeTransaction(args[0]!, [], [{ bucketId: bucket.id, definition, args }], token);
 }
 
-/** The reply of that command. */
+/** Extracts the fenced command's reply from the reply of `quoin.exec`. */
 export function fencedReplyIn(reply: Reply): Reply {
   return isArrayReply(reply) ? (reply[0] ?? null) : reply;
 }
@@ -44,7 +44,7 @@ class FencedCompletion implements Completion {
   }
 }
 
-/** `request`: not a transaction, which has a token of its own. */
+/** Submits a request, fenced by `token` if one is given. `request` must not be a transaction, which carries its own token. */
 export function submitUnder(
   node: Pick<NodeServer, 'submit'>,
   token: number | undefined,

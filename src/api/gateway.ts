@@ -1,6 +1,6 @@
 /**
- * How HTTP, gRPC and Slack requests reach the node: each becomes one of the store's commands, and its reply a Promise. The Redis protocol, which is
- * the fast way, has its own (`resp/connection.ts`).
+ * How HTTP, gRPC and Slack requests reach the node: each becomes one of the store's commands, and its reply a Promise. The Redis
+ * protocol has its own, faster path (`resp/connection.ts`).
  */
 import { ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
 import type { Completion, QuorumChoice, ReadConsistency } from '../replication/request.js';
@@ -18,7 +18,7 @@ export interface Gateway {
   readonly access: AccessControl;
 }
 
-/** A reply's error as an exception, without the Redis error word in front of its message. */
+/** Converts an error reply to an exception and strips the Redis error prefix from its message. */
 export function errorOfReply(reply: ErrorReply): QuoinError {
   const word = `${ERRORS[reply.code].resp} `;
   const text = reply.text.startsWith(word) ? reply.text.slice(word.length) : reply.text;
@@ -29,7 +29,7 @@ export interface SubmitOptions {
   readonly consistency?: ReadConsistency;
   readonly session?: SessionStamp | undefined;
   readonly quorum?: QuorumChoice | undefined;
-  /** Of a lock: the command is carried out only while the token holds it. */
+  /** Fencing token: the command runs only while the token holds its lock. */
   readonly token?: number | undefined;
 }
 

@@ -1,15 +1,15 @@
 /**
- * Ends a connection without losing its last answer.
+ * Closes a connection without losing its last response.
  *
- * Why: a socket that is closed while unread bytes lie in it resets the connection, and a client that is still sending sees
- * the reset before it has read the answer (RFC 9112, 9.6). So only this side's direction ends at first; what the
- * client still sends is read and dropped, until it ends as well or its time is up.
+ * Closing a socket that has unread input resets the connection, and a client that is still sending sees the reset before it has
+ * read the response (RFC 9112, 9.6). So at first only the write side is shut down. Further input is read and dropped until the
+ * client closes too, or a timeout expires.
  *
  * The socket must allow half-open connections, and its reader must drop all further input.
  */
 import type { Socket } from 'node:net';
 
-/** How long a client may take to notice, once everything has been handed to the system. */
+/** How long the client has to close its side after all output has been handed to the kernel. */
 const LINGER_MS = 1_000;
 
 export function closeLingering(socket: Socket, lastAnswer = ''): void {

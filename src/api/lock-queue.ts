@@ -1,4 +1,4 @@
-/** Places in the queue of a lock for clients, the same on all ways to them. What a lock is stands in `src/store/locks.ts`. */
+/** Queues clients for locks, in the same way for all protocols. Locks are defined in `src/store/locks.ts`. */
 import type { NodeServer } from '../server/types.js';
 import { lockKeyOf } from '../store/locks.js';
 import { isArrayReply, type Reply } from '../store/reply.js';
@@ -7,21 +7,21 @@ import type { RightsGuard } from './access/rights-guard.js';
 import { submit, unexpectedReply } from './gateway.js';
 import { EventStream } from './watching.js';
 
-/** How soon the queue is looked at again where its changes cannot be watched. */
+/** The polling interval when the queue's changes cannot be watched. */
 const LOOK_MS = 100;
-/** Behind the end of a lease, so that the log's time has passed it. */
+/** A margin after the end of a lease, so that the log's clock has passed it too. */
 const BEHIND_LEASE_MS = 2;
 
-/** Of one answer. */
+/** The longest time that one request may wait for a lock. */
 export const LONGEST_LOCK_WAIT_MS = 60_000;
 
 export interface LockWish {
   readonly bucket: BucketDescription;
   readonly name: Buffer;
-  /** 0: a newcomer. */
+  /** The token of the client's queue entry, or 0 to join the queue. */
   readonly token: number;
   readonly leaseMs: number;
-  /** How long the answer may wait for the lock. */
+  /** How long the request may wait for the lock. */
   readonly waitMs: number;
   readonly session?: SessionStamp | undefined;
   /** Fails the wait when its caller loses the right to the lock. */
@@ -58,15 +58,15 @@ export class LockQueue {
   }
 
   /**
-   * Joins the queue or renews a lease, and resolves when the lock is held or the time is over. Rejects with LOCK_LOST when the lease has ended. `signal`:
-   * the client is gone.
+   * Joins the queue or renews a lease, and resolves when the lock is held or the wait times out. Rejects with LOCK_LOST if the
+   * lease has expired. `signal` is aborted when the client disconnects.
    */
   async take(wish: LockWish, signal: AbortSignal): Promise<LockPlace> {
     const { leaseMs, waitMs, session } = wish;
     const untilMs = performance.now() + waitMs;
     let place = await this.#ask(wish, wish.token, session);
     while (place.ahead !== undefined && performance.now() < untilMs && !signal.aborted) {
-      // Its own lease is renewed meanwhile.
+      // Wake up in time to renew the waiter's own lease.
       const renewAtMs = performance.now() + leaseMs / 3;
       await this.#awaitEnd(wish, place.ahead, Math.min(untilMs, renewAtMs), signal);
       await this.#checkRights(wish, place.token);
@@ -85,7 +85,7 @@ export class LockQueue {
     }
   }
 
-  /** Gives the lock back, or leaves its queue. Resolves to false when the lease had ended. */
+  /** Releases the lock, or leaves its queue. Resolves to false if the lease had already expired. */
   async leave(bucket: BucketDescription, name: Buffer, token: number): Promise<boolean> {
     const args = [lockKeyOf(name), Buffer.from(String(token))];
     return (await submit({ node: this.#node }, 'quoin.unlock', bucket, args)) === 1;
@@ -100,7 +100,7 @@ export class LockQueue {
     return placeIn(await submit({ node: this.#node }, 'quoin.lock', bucket, args, { session }));
   }
 
-  /** Waits until the lease in front may have ended. */
+  /** Waits until the lease of the preceding queue entry may have ended. */
   async #awaitEnd(
     { bucket, guard }: LockWish,
     { key, endsAtMs }: LeaseAhead,
@@ -121,7 +121,7 @@ export class LockQueue {
         const events = await stream.next(leftMs());
         const changes = events.flatMap((event) => event.changes);
         if (events.some(({ kind }) => kind === 'reset') || changes.some(({ type }) => type !== 'put')) return;
-        // It was renewed.
+        // The preceding lease was renewed, so its old expiry no longer applies.
         if (changes.length > 0) wakeAtMs = untilMs;
       }
     } catch {

@@ -5,7 +5,7 @@
 import { replicationOf } from '../store/replication/index.js';
 import type { BucketDescription } from '../store/types.js';
 
-/** Why `replicas` cannot be the r or w of a request; undefined when it can, or none is asked for. */
+/** Returns an error message if `replicas` is not a valid r or w for the request, or undefined if it is valid or absent. */
 export function refusalOfReplicas(
   name: 'r' | 'w',
   replicas: number | undefined,

@@ -1,4 +1,4 @@
-/** Watches for servers that wait for events, and changes as JSON: the same on all ways to a client. */
+/** Promise-based watch streams and the JSON form of changes, shared by all client protocols. */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { MapBarrier } from '../server/channels/map-barrier.js';
@@ -12,11 +12,11 @@ import { jsonBytes } from './http/json.js';
 export interface WatchedKeys {
   readonly bucket: BucketDescription;
   readonly prefix: Buffer;
-  /** A position; undefined: from now on. */
+  /** The position to resume after, or undefined to start from now. */
   readonly after: string | undefined;
 }
 
-/** What the client needs for a watch: it lists keys, and reads them. */
+/** Returns the rights that a watch requires: to list the keys and to read them. */
 export function needsOfWatch({ bucket, prefix }: WatchedKeys): readonly OperationNeed[] {
   return ['scan', 'get'].map((right) => ({ right, bucket: bucket.name, prefix }));
 }
@@ -69,7 +69,7 @@ export class EventStream {
     return this.#isClosed;
   }
 
-  /** The text of the position behind all events that were taken; undefined: the watch has not begun. */
+  /** The encoded position after all events taken so far, or undefined if the watch has not begun. */
   get position(): string | undefined {
     const { position } = this.#watch;
     return position === undefined ? undefined : this.#watch.textOf(position);
@@ -101,7 +101,7 @@ export class EventStream {
   }
 }
 
-/** The watch has not begun when its time is over. */
+/** Returns the error for a watch that did not begin before its timeout. */
 export function notBegun(): QuoinError {
   return new QuoinError('NO_LEADER', 'some groups did not say in time what they have changed');
 }
@@ -141,7 +141,7 @@ export function jsonChanges({ kind, changes }: WatchEvent, position: string): re
   }));
 }
 
-/** Waits for changes once: for clients that ask again and again. The first answer only says where the watch begins. */
+/** Waits for one batch of changes, for clients that poll. The first response only reports the position at which the watch begins. */
 export async function eventsOnce(
   stream: EventStream,
   waitMs: number,

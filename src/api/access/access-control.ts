@@ -6,9 +6,9 @@
  *
  * Invariants:
  * - a password is hashed on another thread, compared in constant time, and never kept nor logged;
- * - a user who does not exist takes as long to refuse as a wrong password;
- * - a node that does not know the users of its cluster yet obeys no client. A node that begins a cluster by itself lets clients in, unless users
- *   are configured.
+ * - rejecting an unknown user takes as long as rejecting a wrong password;
+ * - a node that does not know the users of its cluster yet rejects all clients. A node that bootstraps a cluster by itself lets
+ *   clients in, unless users are configured.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -34,7 +34,7 @@ import { LoginPace, placeOf } from './login-pace.js';
 import { digestOf, isPassword } from './passwords.js';
 
 export const USERS_UNKNOWN = 'this node does not know the users yet; its /readyz says what it waits for';
-/** The default user while others may exist. */
+/** The default user while the cluster's users are still unknown. It cannot log in. */
 const CLOSED_USER = newUser(DEFAULT_USER);
 const WRONG_LOGIN = 'invalid username-password pair or user is disabled';
 
@@ -62,17 +62,20 @@ export class Account {
     return this.#rights;
   }
 
-  /** True: the user needs no login. */
+  /** Whether clients can act as this user without logging in. */
   get isOpen(): boolean {
     return this.#user.enabled && this.#user.withoutPassword;
   }
 
-  /** True: the user may do this with all keys and buckets. */
+  /** Returns whether the user has the named right for all keys and buckets. */
   mayAlways(name: string): boolean {
     return this.#rights.mayAlways(rightNamed(name));
   }
 
-  /** Returns whether the user has changed. Each new map has new objects for all users. */
+  /**
+   * Updates the account and returns whether the user changed. Compares by value, because each new map has new objects for all
+   * users.
+   */
   follow(user: UserDescription): boolean {
     if (user === this.#user || isDeepStrictEqual(user, this.#user)) return false;
     this.#user = user;
@@ -98,7 +101,7 @@ export interface OperationNeed {
   readonly right: string;
   readonly bucket?: string | undefined;
   readonly key?: Buffer | undefined;
-  /** It reads all keys that begin with this. */
+  /** Set when the operation reads all keys with this prefix. */
   readonly prefix?: Buffer | undefined;
 }
 
@@ -114,13 +117,13 @@ export class AccessControl {
   readonly audit: AuditLog | undefined;
   readonly #localLogin: LocalLogin | undefined;
   readonly #localAdministrator = new Account({ ...OPEN_USER, name: LOCAL_ADMINISTRATOR });
-  /** Successful logins by a keyed hash, with the stored password that matched. */
+  /** Cache of successful logins: maps an HMAC of name and password to the stored password hash that matched. */
   readonly #rightLogins = new Map<string, string>();
   readonly #secret = randomBytes(32);
-  /** Logins that are being checked, by the same hash. */
+  /** Password checks in progress, keyed by the same HMAC. */
   readonly #checks = new Map<string, Promise<Account | undefined>>();
 
-  /** `users`: of the newest cluster map; undefined: the cluster has none, and every client has all rights. */
+  /** `users` returns the users of the newest cluster map, or undefined if the cluster has none and every client has all rights. */
   constructor(users: () => KnownUsers, audit?: AuditLog, localLogin?: LocalLogin) {
     this.#users = users;
     this.audit = audit;
@@ -130,7 +133,7 @@ export class AccessControl {
     this.#accounts.set(DEFAULT_USER, this.#default);
   }
 
-  /** False: the cluster has no users of its own, and nothing is to be checked. */
+  /** Whether the cluster defines users. If it does not, no rights need to be checked. */
   get hasUsers(): boolean {
     this.follow();
     return this.#known !== undefined;
@@ -142,19 +145,19 @@ export class AccessControl {
     return this.#default;
   }
 
-  /** Undefined: a client must log in before anything else. */
+  /** The default account if it needs no login, or undefined if clients must log in first. */
   get openAccount(): Account | undefined {
     const account = this.defaultAccount;
     return account.isOpen ? account : undefined;
   }
 
-  /** True: the cluster may have users that this node does not know yet, so it refuses all clients. */
+  /** Whether the node rejects all clients because the cluster may have users that it does not know yet. */
   get isWaiting(): boolean {
     const { isAssumed, isOpen } = this.defaultAccount;
     return isAssumed && !isOpen;
   }
 
-  /** Applies changes of the map's users. Called in each turn; the list stays the same object until it changes. */
+  /** Applies changes to the users in the cluster map. Called in every loop iteration; the list keeps its identity until it changes. */
   follow(): void {
     const users = this.#users();
     if (users === 'unknown' || users === 'none yet') {
@@ -201,8 +204,9 @@ export class AccessControl {
   }
 
   /**
-   * Checks a login; undefined: it is wrong. Answers at once when no password must be hashed. `from`: `host:port` of the client. Rejects
-   * with STARTING while the users are not known, and with OVERLOADED when too many logins from there wait.
+   * Checks a login and returns its account, or undefined if the credentials are wrong. Returns synchronously when no password
+   * must be hashed. `from` is the client's `host:port`. Rejects with STARTING while the users are unknown, and with OVERLOADED
+   * when too many logins from that address are queued.
    */
   logIn(
     name: string,
@@ -254,7 +258,7 @@ export class AccessControl {
     return undefined;
   }
 
-  /** Has a user logged in from this address (`host:port`) before? */
+  /** Returns whether any user has logged in from this address (`host:port`) before. */
   isProven(from: string): boolean {
     return this.#pace.isProven(placeOf(from));
   }
@@ -277,8 +281,8 @@ export class AccessControl {
   }
 
   /**
-   * The user of an `Authorization` header, in HTTP and gRPC alike. Throws or rejects with NOT_AUTHENTICATED, and with STARTING while the users are
-   * not known.
+   * Authenticates an `Authorization` header, in HTTP and gRPC alike. Throws or rejects with NOT_AUTHENTICATED, and with STARTING
+   * while the users are not known.
    */
   callerOf(authorization: string | undefined, from: string): Caller | Promise<Caller> {
     const { openAccount } = this;
@@ -359,7 +363,10 @@ function checkRequest(access: AccessControl, caller: Caller, request: RightsRequ
   throw new QuoinError('NOT_PERMITTED', refusalText(account.name, denial));
 }
 
-/** `Basic` (RFC 7617), or `Bearer` (RFC 6750) with a token that is the user's name, a dot and a password without one. */
+/**
+ * Parses `Basic` credentials (RFC 7617), or a `Bearer` token (RFC 6750) of the form `user.password`, where the password contains
+ * no dot.
+ */
 function loginIn(authorization: string): { readonly name: string; readonly password: string } | undefined {
   const [, scheme = '', value = ''] = /^(basic|bearer) +(\S+) *$/i.exec(authorization) ?? [];
   const isBasic = scheme.toLowerCase() === 'basic';
@@ -377,12 +384,12 @@ function missingRule({ reason, object, isForAll = false }: Denial): string {
   return isForAll ? '~*' : '~PATTERN';
 }
 
-/** A refusal for people and for Quoin's own clients: it names the right to grant. */
+/** Formats a denial for people and for Quoin's own clients. The message names the rule that would grant access. */
 export function refusalText(name: string, denial: Denial): string {
   return `${denialText(name, denial, true)}; ACL SETUSER ${name} ${missingRule(denial)} grants it`;
 }
 
-/** A refusal in Redis's words. `isVerbose`: it may name the key. */
+/** Formats a denial as Redis does. With `isVerbose`, the message may name the key. */
 export function denialText(
   name: string,
   { reason, object, isForAll = false }: Denial,

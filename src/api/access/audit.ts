@@ -12,9 +12,9 @@ export interface AuditedChange {
   readonly user: string;
   /** `host:port` of the client. */
   readonly from: string;
-  /** `ACL SETUSER app`, `DELETE /v1/buckets/sessions`. Passwords are left out. */
+  /** The change, such as `ACL SETUSER app` or `DELETE /v1/buckets/sessions`. Passwords are left out. */
   readonly change: string;
-  /** `ok`, or why not. */
+  /** `ok`, or the reason for the failure. */
   readonly outcome: string;
 }
 

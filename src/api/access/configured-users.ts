@@ -8,14 +8,17 @@ import { digestOf, isPassword, storePassword } from './passwords.js';
 
 const SALT_BYTES = 16;
 
-/** A value that is the same on all first nodes. In a sharded store it is the first shard, which resharding does not change. */
+/**
+ * Returns a value that is the same on all founding nodes. In a sharded store it is the first shard's address, which resharding
+ * does not change.
+ */
 function placeOf({ join, shards }: NodeConfiguration['cluster']): readonly string[] {
   return shards === undefined ? [...join].sort() : shards.slice(0, 1).map(({ address }) => address);
 }
 
 /**
- * All first nodes must make the same map, so the salt of a password comes from a value that they share. Unless the default user is configured, every
- * client needs a password.
+ * All founding nodes must build the same map, so password salts are derived from a value that they share. Unless the default user
+ * is configured, every client needs a password.
  */
 export async function configuredUsers({
   cluster,
@@ -57,10 +60,10 @@ export async function ignoredUsers(
     const { password: typed, rules } = security?.users?.find((one) => one.name === name) ?? {};
     const isSame =
       found !== undefined &&
-      // The usual rules may have been others when the cluster formed.
+      // The default rules (`USUAL_RULES`) may have been different when the cluster formed.
       (rules === USUAL_RULES.join(' ') || rulesOf(found) === rulesOf(user)) &&
       (passwords.every((stored) => found.passwords.includes(stored)) ||
-        // Hashed with another salt, when cluster.join was another list.
+        // The stored hash has a different salt if `cluster.join` has changed since then.
         (typed !== undefined && (await hasPassword(found, typed))));
     if (!isSame) ignored.push(name);
   }

@@ -1,8 +1,8 @@
-/** Requests that were refused for lack of rights and logins that failed, the latest first, for `ACL LOG`. Equal ones are counted. */
+/** Records denied requests and failed logins for `ACL LOG`, newest first. Repeated denials increment the count of one entry. */
 import type { Denial } from '../../access/rights.js';
 import { LIMITS } from '../../base/limits.js';
 
-/** Equal refusals within this time are one entry; as in Redis. */
+/** Identical denials within this time are merged into one entry, as in Redis. */
 const GROUPED_MS = 60_000;
 /** Longest part of a key that is kept. */
 const SHOWN_CHARACTERS = 128;
@@ -12,15 +12,15 @@ export interface DeniedRequest {
   /** The command, key or bucket. */
   readonly object: string;
   readonly user: string;
-  /** The client, as `CLIENT INFO` has it or by its address. */
+  /** The client's `CLIENT INFO` line, or its address. */
   readonly from: string;
-  /** Within a transaction. */
+  /** Whether the command was part of a transaction. */
   readonly isQueued?: boolean;
 }
 
 export interface DenialEntry extends DeniedRequest {
   count: number;
-  /** By the clock of `performance.now`. */
+  /** When the denial last occurred, from `performance.now`. */
   atMs: number;
 }
 

@@ -19,7 +19,7 @@ export const LOCAL_ADMINISTRATOR = 'local-administrator';
 const FILE = 'local-login.json';
 
 export interface LocalAccess {
-  /** Of the Redis protocol, as this machine reaches it: `host:port`. */
+  /** The `host:port` at which this machine reaches the node's RESP listener. */
   readonly address: string;
   readonly isEncrypted: boolean;
   readonly password: string;

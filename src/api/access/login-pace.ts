@@ -7,7 +7,7 @@
 import { splitAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
 
-/** People mistype, and a service with an old password has several connections. */
+/** Failures from one address before delays begin. People mistype, and a service with an old password has several connections. */
 const FREE_FAILURES = 5;
 const FREE_FAILURES_OF_USER = 20;
 const FIRST_MS = 100;
@@ -17,11 +17,11 @@ const FORGOTTEN_MS = 10_000;
 
 interface Failures {
   count: number;
-  /** By the clock of `performance.now`. */
+  /** When `count` was last updated, from `performance.now`. */
   countedAtMs: number;
 }
 
-/** The oldest entries go when there are too many. */
+/** Failure counts that decay over time. The oldest entries are evicted when there are too many. */
 class FailureCounts {
   readonly #counts = new Map<string, Failures>();
 
@@ -48,7 +48,7 @@ function forgetOldest(entries: Map<string, unknown> | Set<string>): void {
 }
 
 function remember(entries: Set<string>, entry: string): void {
-  // The latest entries stay longest.
+  // Reinserting moves the entry to the end, so that it is evicted last.
   entries.delete(entry);
   entries.add(entry);
   forgetOldest(entries);
@@ -67,9 +67,9 @@ export function placeOf(address: string): string {
 export class LoginPace {
   readonly #ofPlaces = new FailureCounts();
   readonly #ofUsers = new FailureCounts();
-  /** Users and the places from which they have logged in. */
+  /** Pairs of address and user that have logged in successfully. */
   readonly #proven = new Set<string>();
-  /** The places alone. */
+  /** Addresses from which any user has logged in successfully. */
   readonly #provenPlaces = new Set<string>();
 
   waitMs(user: string, place: string, nowMs: number): number {
@@ -88,7 +88,7 @@ export class LoginPace {
     remember(this.#provenPlaces, place);
   }
 
-  /** Has any user logged in from there? */
+  /** Returns whether any user has logged in from this address. */
   isProven(place: string): boolean {
     return this.#provenPlaces.has(place);
   }

@@ -1,20 +1,20 @@
 /**
- * What an HTTP route or a gRPC method needs of its caller: the name of a right in `src/access/commands.ts`, or one of these. Each route and
- * method says it beside what it does.
+ * What an HTTP route or a gRPC method requires of its caller: the name of a right in `src/access/commands.ts`, or one of the
+ * constants below. Each route and method declares its requirement next to its handler.
  */
 import { rightTo } from '../../access/commands.js';
 import { invariant } from '../../base/errors.js';
 
-/** No login: load balancers and probes have none. */
+/** Requires no login, because load balancers and probes have no credentials. */
 export const ANYBODY = 'anybody';
-/** A login, and no right: clients learn here where buckets and nodes are. */
+/** Requires a login but no particular right. Clients use such endpoints to discover buckets and nodes. */
 export const ANY_USER = 'any user';
-/** It carries out several operations, and checks the right to each. */
+/** The handler runs several operations and checks the right to each one itself. */
 export const EACH_OPERATION = 'each operation';
 
 const WORDS: readonly string[] = [ANYBODY, ANY_USER, EACH_OPERATION];
 
-/** Fails for a right that does not exist: every call would fail later. */
+/** Asserts at registration that the right exists, since otherwise every call would fail later. */
 export function checkNeed(need: string, subject: string): void {
   invariant(
     WORDS.includes(need) || rightTo(need) !== undefined,
@@ -22,7 +22,7 @@ export function checkNeed(need: string, subject: string): void {
   );
 }
 
-/** Does the audit log have what is done with this right? */
+/** Returns whether operations that need this right are recorded in the audit log. */
 export function isAudited(need: string): boolean {
   return rightTo(need)?.isAudited === true;
 }

@@ -12,7 +12,7 @@ import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 
 interface HashCost {
-  /** Exponent of two. */
+  /** The base-2 logarithm of scrypt's N. */
   readonly cost: number;
   readonly blockSize: number;
   readonly parallelization: number;
@@ -39,7 +39,7 @@ export function isStoredPassword(text: string): boolean {
   return 128 * Number(blockSize) * 2 ** Number(cost) <= MOST_MEMORY_BYTES;
 }
 
-/** Lets waiting logins proceed in turn by address, so that many attempts from one address do not delay the others. */
+/** Runs one hash at a time, round-robin by client address, so that many attempts from one address do not delay the others. */
 class HashTurns {
   readonly #waiting = new Map<string, (() => void)[]>();
   #isBusy = false;
@@ -66,7 +66,7 @@ class HashTurns {
 
   #next(): void {
     for (const [from, [first, ...others]] of this.#waiting) {
-      // Behind logins from other addresses.
+      // Move this address to the back of the queue.
       this.#waiting.delete(from);
       if (others.length > 0) this.#waiting.set(from, others);
       if (first === undefined) continue;

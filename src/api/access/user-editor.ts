@@ -9,14 +9,14 @@ import { LIMITS } from '../../base/limits.js';
 import type { NodeServer } from '../../server/types.js';
 import { digestOf, isDigest, isPassword, isStoredPassword, storePassword } from './passwords.js';
 
-/** The user was changed concurrently: the rules are applied again to its new state. */
+/** How often the rules are applied to the user's latest state when concurrent changes conflict. */
 const MOST_ATTEMPTS = 8;
 
 const BAD_HASH =
   'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters';
 const NO_SUCH_PASSWORD = 'The password you are trying to remove from the user does not exist';
 
-/** The stored hash that matches this password; undefined: none does. */
+/** Returns the stored hash that matches this password, or undefined if none does. */
 async function findPassword({ passwords }: UserDescription, digest: string): Promise<string | undefined> {
   for (const stored of passwords) if (await isPassword(digest, stored, 'rules')) return stored;
   return undefined;
@@ -34,7 +34,7 @@ async function withoutPassword(user: UserDescription, digest: string): Promise<U
   return { ...user, passwords: user.passwords.filter((stored) => stored !== found) };
 }
 
-/** Applies one rule; a text says what is wrong with it. */
+/** Applies one rule. Returns an error message if the rule is invalid. */
 async function applyAnyRule(user: UserDescription, rule: string): Promise<UserDescription | string> {
   const [sign, text] = [rule.charAt(0), rule.slice(1)];
   switch (rule.toLowerCase()) {
@@ -61,7 +61,7 @@ async function applyAnyRule(user: UserDescription, rule: string): Promise<UserDe
 /** Rules may override each other, so they can be longer than the user that results. */
 const MAX_RULES_LENGTH = 4 * LIMITS.maxUserBytes;
 
-/** Rejects with WRONG_ARGUMENTS, in Redis's words, when a rule is wrong. */
+/** Rejects with WRONG_ARGUMENTS and Redis's error message when a rule is invalid. */
 async function applyRules(user: UserDescription, words: readonly string[]): Promise<UserDescription> {
   // Each rule copies the lists of the user, so rules that are far too long are rejected before they are applied.
   if (words.reduce((length, word) => length + word.length + 1, 0) > MAX_RULES_LENGTH)

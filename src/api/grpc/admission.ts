@@ -21,7 +21,7 @@ type AdmittedMethod = Pick<GrpcMethod, 'needs' | 'kind'>;
 type EndOfCall = Parameters<ServerInterceptingCallInterface['sendStatus']>[0];
 
 interface AdmissionOptions extends Pick<GrpcServiceOptions, 'access' | 'places'> {
-  /** Counts the calls. Absent: they are not counted. */
+  /** Provides the node whose metrics count the calls. Without it, calls are not counted. */
   readonly node?: GrpcServiceOptions['node'];
 }
 
@@ -29,9 +29,9 @@ export class GrpcAdmission {
   readonly #access: GrpcServiceOptions['access'];
   readonly #places: ConnectionPlaces | undefined;
   readonly #node: GrpcServiceOptions['node'] | undefined;
-  /** By service and name. */
+  /** The methods, keyed by service and method name. */
   readonly #methods = new Map<string, AdmittedMethod>();
-  /** By the metadata object of the call, which the methods get too. */
+  /** The callers, keyed by the call's metadata object, which the method handlers also receive. */
   readonly #callers = new WeakMap<Metadata, Caller>();
 
   constructor({ access, places, node }: AdmissionOptions) {
@@ -45,7 +45,7 @@ export class GrpcAdmission {
     this.#methods.set(name, method);
   }
 
-  /** The caller; undefined: the method needs no login. */
+  /** Returns the caller, or undefined if the method needs no login. */
   callerOf({ metadata }: { readonly metadata: Metadata }): Caller | undefined {
     return this.#callers.get(metadata);
   }

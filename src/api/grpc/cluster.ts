@@ -1,4 +1,4 @@
-/** `Cluster`: what `quoin cluster` does, for programs. */
+/** The `Cluster` service: the operations of `quoin cluster` over gRPC. */
 import { QuoinError } from '../../base/errors.js';
 import type { NodeDescription, SlotMovement } from '../../cluster/map.js';
 import { ownedRanges } from '../../cluster/map-codec.js';
@@ -92,7 +92,7 @@ function statusMessage(node: NodeServer): Message {
   };
 }
 
-/** A field that was not sent is 0. */
+/** Validates a planned node. Protobuf decodes an omitted weight as 0, which here means the default of 1. */
 function withWeight({ id, zone, weight }: PlannedNode): PlannedNode {
   if (id === '') throw new QuoinError('WRONG_ARGUMENTS', 'a planned node needs an id');
   if (!(weight >= 0)) throw new QuoinError('WRONG_ARGUMENTS', 'weight must not be negative');
@@ -152,7 +152,7 @@ export const CLUSTER_METHODS: GrpcMethods = {
   ),
   Shards: unary(ANY_USER, ({ node }) => shardsMessage(shardsSeenBy(node))),
   Reshard: unary('quoin.cluster|reshard', async ({ node }, { shards }: Pick<ShardsView, 'shards'>) => {
-    // Without what messages inherit.
+    // Copy to plain objects, dropping what protobuf messages inherit from their prototype.
     const plain = shards.map(({ name, address, replicas }) => ({ name, address, replicas }));
     return shardsMessage(await reshard(node, { shards: plain }));
   }),

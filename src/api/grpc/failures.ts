@@ -44,7 +44,7 @@ function statusOf(code: ErrorCode): status {
   return OF_CODE[code] ?? OF_HTTP_STATUS[ERRORS[code].http] ?? status.INTERNAL;
 }
 
-/** The key of a field with a length before its bytes. */
+/** Returns the protobuf tag of a length-delimited field. */
 const field = (number: number): number => (number << 3) | 2;
 
 /**
@@ -70,7 +70,7 @@ function quoinErrorOf(error: unknown): QuoinError {
   return new QuoinError('INTERNAL', asError(error).message);
 }
 
-/** The error in the form that ends a call. */
+/** Converts any error to the gRPC error that ends a call. */
 export function serviceErrorOf(error: unknown): ServiceError {
   return serviceError(quoinErrorOf(error));
 }
@@ -86,13 +86,16 @@ export function serviceError({
   return Object.assign(new Error(message), { code: statusOf(code), details: message, metadata });
 }
 
-/** The code in the metadata that end a call. The library ends calls without one when it cannot read them. */
+/**
+ * Returns the error code in a call's trailing metadata. The gRPC library ends calls that it cannot decode without a code; these
+ * count as PROTOCOL_ERROR.
+ */
 export function errorCodeOf(metadata: Metadata | null | undefined): ErrorCode {
   const code = metadata?.get('quoin-code')[0]?.toString();
   return code !== undefined && Object.hasOwn(ERRORS, code) ? (code as ErrorCode) : 'PROTOCOL_ERROR';
 }
 
-/** The error as the result of one operation among several. */
+/** Converts an error to the result message of one operation in a batch. */
 export function errorMessageOf(error: unknown): ErrorMessage {
   const { code, message, remedy } = quoinErrorOf(error);
   return { status: statusOf(code), code, message, remedy };

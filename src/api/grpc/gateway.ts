@@ -18,7 +18,7 @@ export interface GrpcServiceOptions {
   readonly limits?: { readonly maxKeyBytes?: number; readonly maxValueBytes?: number };
   /** Undefined until the node has recovered. */
   readonly access: () => AccessControl | undefined;
-  /** Absent: connections are not counted by their users. */
+  /** Counts connections per user. Without it, they are not counted. */
   readonly places?: ConnectionPlaces | undefined;
 }
 
@@ -42,7 +42,7 @@ export class GrpcGateway {
     return this.#options.node()?.traffic.grpc;
   }
 
-  /** Throws STARTING while there is none. */
+  /** Throws STARTING until the node has recovered. */
   get node(): NodeServer {
     const node = this.#options.node();
     if (node === undefined) throw new QuoinError('STARTING', 'the node is recovering');

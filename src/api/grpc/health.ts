@@ -41,7 +41,7 @@ export const HEALTH_METHODS: GrpcMethods = {
       let last: number | undefined;
       const report = (): void => {
         const status = statusOf(call.request.service, gateway);
-        // A client that does not read gets the latest status when it does.
+        // Skip updates while the client is not reading; it gets the latest status once it reads again.
         if (status === last || call.writableNeedDrain) return;
         last = status;
         call.write({ status });

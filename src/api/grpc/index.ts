@@ -22,7 +22,7 @@ const SERVICES: Readonly<Record<string, GrpcMethods>> = {
 
 type Handler = (call: { readonly metadata: Metadata }, callback: unknown) => void;
 
-/** Returns the interceptor that checks each call. */
+/** Registers the services, and returns the interceptor that authorizes each call. */
 export function addClientServices(server: Server, options: GrpcServiceOptions): ServerInterceptor {
   const admission = new GrpcAdmission(options);
   const everybody = new GrpcGateway(options);

@@ -35,14 +35,17 @@ import { watch } from './watch.js';
 
 const ANY = Buffer.from('any');
 
-/** `new_version` is refused here: without a session a repeated write cannot be recognized. */
+/**
+ * Builds the store call for an operation outside a session. Rejects `new_version`, because without a session a retried write
+ * cannot be recognized.
+ */
 function singleCallOf(gateway: GrpcGateway, operation: Operation, defaultBucket?: string): StoreCall {
   const call = storeCallOf(gateway, operation, defaultBucket);
   if (call.newVersion === 0) return call;
   throw new QuoinError('WRONG_ARGUMENTS', 'new_version is for the writes of sessions');
 }
 
-/** Carries one operation out and answers with what `pick` takes from its result. */
+/** Runs one operation and responds with the part of its result that `pick` selects. */
 function answer<R>(
   gateway: GrpcGateway,
   operation: Operation,
@@ -74,7 +77,7 @@ function resultOfBatch(gateway: GrpcGateway, call: StoreCall): Promise<Result> {
   );
 }
 
-/** All of it as one command of the group's log. */
+/** Runs all calls atomically, as one command in the group's log. */
 async function atOnce(
   gateway: GrpcGateway,
   bucket: BucketDescription,

@@ -1,6 +1,6 @@
 /**
- * Lists of keys as streams: `Scan` in no particular order, `Range` in the order of the keys. A page is read when the client has room for it, so a
- * slow client holds one page.
+ * Streams of keys: `Scan` in no particular order, `Range` in key order. The next page is read only when the client can accept it,
+ * so at most one page is buffered for a slow client.
  */
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';

@@ -17,7 +17,7 @@ export interface InsertRequest {
   readonly ifVersion?: number;
   readonly w?: number;
   readonly newVersion: number;
-  /** 0: none. */
+  /** The fencing token, or 0 for none. */
   readonly token: number;
 }
 
@@ -27,7 +27,7 @@ export interface DeleteRequest {
   readonly ifVersion?: number;
   readonly w?: number;
   readonly newVersion: number;
-  /** 0: none. */
+  /** The fencing token, or 0 for none. */
   readonly token: number;
 }
 

@@ -1,23 +1,26 @@
-/** A gRPC method: one object has what it needs of its caller, and what it does. */
+/** A gRPC method: the right that it requires, together with its handler. */
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { serviceErrorOf } from './failures.js';
 import type { GrpcGateway } from './gateway.js';
 
 export interface GrpcMethod {
-  /** The right that its caller needs, or a word of `../access/needs.ts`. */
+  /** The right that the caller needs, or one of the constants in `../access/needs.ts`. */
   readonly needs: string;
-  /** What a call does with keys, so that its duration is counted. Absent: nothing, or it lasts as long as its client wants. */
+  /**
+   * Selects the latency metric that records the call. Absent if the method does not access keys, or lasts as long as its client
+   * wants.
+   */
   readonly kind?: 'reads' | 'writes';
-  /** `gateway`: that of its caller. `call` and `callback` are of the kinds that `@grpc/grpc-js` has for the method's streams. */
+  /** `gateway` is bound to the caller. `call` and `callback` have the `@grpc/grpc-js` types for the method's streaming mode. */
   readonly handle: (gateway: GrpcGateway, call: never, callback: never) => void;
 }
 
-/** By name, as the `.proto` file has them. */
+/** The methods of a service, keyed by their names in the `.proto` file. */
 export type GrpcMethods = Readonly<Record<string, GrpcMethod>>;
 
 type Answer<Reply> = (error: unknown, reply?: Reply) => void;
 
-/** A method of one message each way, whose failures end the call with their status. */
+/** Defines a unary method. A failure ends the call with the matching status. */
 export function unary<Request, Reply>(
   needs: string,
   carryOut: (gateway: GrpcGateway, request: Request) => Reply | Promise<Reply>,
@@ -34,7 +37,7 @@ export function unary<Request, Reply>(
   };
 }
 
-/** A method that answers with a stream, which ends when `carryOut` resolves. */
+/** Defines a server-streaming method. The stream ends when `carryOut` resolves. */
 export function stream<Request, Reply>(
   needs: string,
   carryOut: (gateway: GrpcGateway, call: ServerWritableStream<Request, Reply>) => Promise<void>,

@@ -33,11 +33,11 @@ export interface StoreCall {
   readonly args: readonly Buffer[];
   readonly consistency: ReadConsistency;
   readonly quorum: QuorumChoice | undefined;
-  /** Version that the key must have, 0: it must be absent; also in `args`. */
+  /** The version that the key must have, or 0 if the key must be absent. The condition is also encoded in `args`. */
   readonly ifVersion: number | undefined;
-  /** The version of the write in an eventual bucket; 0: its coordinator chooses one. */
+  /** The version of the write in an eventual bucket, or 0 to let the coordinator choose one. */
   readonly newVersion: number;
-  /** Of a lock that must be held. */
+  /** Fencing token: the write fails unless the token still holds its lock. */
   readonly token: number | undefined;
 }
 
@@ -47,7 +47,7 @@ const ABSENT = Buffer.from('absent');
 const OWN_TTL = Buffer.from('-1');
 const CONSISTENCIES: readonly ReadConsistency[] = ['linearizable', 'follower', 'stale'];
 
-/** A field that was not sent is an empty list to the codec. */
+/** Returns a bytes field as a Buffer. The codec decodes an omitted field as an empty array. */
 export const bytesOf = (bytes: Uint8Array): Buffer => (Buffer.isBuffer(bytes) ? bytes : EMPTY);
 
 export function wholeNumber(name: string, value: number): number {
@@ -97,7 +97,7 @@ function insertArguments(gateway: GrpcGateway, request: InsertRequest): Buffer[]
   ];
 }
 
-/** 0 stands for none. */
+/** Parses a fencing token field, in which 0 means no token. */
 export function tokenIn(token: number): number | undefined {
   return token === 0 ? undefined : wholeNumber('token', token);
 }
@@ -123,7 +123,10 @@ function writeCall(
   };
 }
 
-/** `defaultBucket`: for operations that name no bucket. Throws `QuoinError` when the operation cannot be carried out. */
+/**
+ * Translates an operation to a store command. `defaultBucket` applies if the operation names no bucket. Throws `QuoinError` if
+ * the operation is invalid or not permitted.
+ */
 export function storeCallOf(gateway: GrpcGateway, operation: Operation, defaultBucket = ''): StoreCall {
   const { get, insert, delete: removal } = operation;
   if (get !== undefined) {
@@ -170,7 +173,7 @@ const NO_SUCH_KEY = new QuoinError('NOT_FOUND', 'no such key');
 const ABSENT_RESULT: Result = { error: errorMessageOf(NO_SUCH_KEY) };
 const DELETED: Result = { delete: {} };
 
-/** The store's answer as a message. */
+/** Converts the store's reply to a `Result` message. */
 export function resultOf(definition: CommandDefinition, reply: Reply): Result {
   if (reply instanceof ErrorReply) return { error: errorMessageOf(reply) };
   if (definition === quoinGet) {

@@ -36,7 +36,7 @@ export interface SchemaFile {
   readonly name: string;
   /** A serialized google.protobuf.FileDescriptorProto. */
   readonly bytes: Uint8Array;
-  /** Full names of its services, and of all that it defines. */
+  /** The fully qualified names of the file's services and, in `symbols`, of everything that it defines. */
   readonly services: readonly string[];
   readonly symbols: ReadonlySet<string>;
 }
@@ -97,7 +97,7 @@ function load(): { readonly root: protobuf.Root; readonly files: readonly Schema
     };
   });
   for (const { messageType } of file) useCamelCase(messageType);
-  // The library's types leave it out.
+  // The library's type declarations omit `fromDescriptor`.
   const fromDescriptor = Reflect.get(protobuf.Root, 'fromDescriptor') as FromDescriptor;
   const root = fromDescriptor(set);
   root.resolveAll();
@@ -107,7 +107,7 @@ function load(): { readonly root: protobuf.Root; readonly files: readonly Schema
 
 const { root, files } = load();
 
-/** What nodes serve: supervisors are programs of their own. */
+/** The files whose services nodes serve. The supervisor's file is excluded, because supervisors are separate programs. */
 export const SCHEMA_FILES = files.filter(({ name }) => name !== 'quoin/v1/supervisor.proto');
 
 function encoderOf(type: protobuf.Type): (message: object) => Buffer {
@@ -134,7 +134,7 @@ function methodDefinition(service: string, method: protobuf.Method): MethodDefin
   };
 }
 
-/** `service`: the full name. */
+/** `service` is the fully qualified service name. */
 export function serviceDefinition(service: string): ServiceDefinition {
   return Object.fromEntries(
     root

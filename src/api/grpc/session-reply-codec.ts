@@ -5,7 +5,7 @@
 import { ByteWriter, varintBytes } from '../../base/bytes.js';
 import type { ErrorMessage, GetReply, Result, SessionReply } from './messages.js';
 
-/** The tag in front of a field, in one byte: its number, and its kind (an integer, or a length and that number of bytes). */
+/** One-byte protobuf tags: the field number and the wire type (varint or length-delimited). */
 const integer = (field: number): number => field << 3;
 const lengthy = (field: number): number => (field << 3) | 2;
 

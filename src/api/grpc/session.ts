@@ -32,13 +32,13 @@ const TOO_MUCH_HELD: Result = {
   error: errorMessageOf(new QuoinError('OVERLOADED', 'too many answers wait for this client to read them')),
 };
 
-/** A request whose operations do not all have their results yet. */
+/** A request that is still waiting for the results of some of its operations. */
 class PendingReply {
   readonly startedAtMs = performance.now();
   readonly firstSequence: number;
   readonly results: Result[];
   open: number;
-  /** Bytes of its keys and values, and of its results. */
+  /** The size of the request's keys and values; `sizeBytes` is the size of its results. */
   requestBytes = 0;
   sizeBytes = 0;
 
@@ -96,7 +96,7 @@ export class SessionStream {
   readonly #call: Call;
   /** Requests without a reply, oldest first. */
   #pending: PendingReply[] = [];
-  /** Operations in them. */
+  /** The number of operations in the pending requests. */
   #operations = 0;
   #requestBytes = 0;
   /** Bytes of results that have not been sent to the client. */
@@ -168,7 +168,8 @@ export class SessionStream {
   #name(session: string, firstSequence: number): void {
     if (session !== '' && !SESSION.test(session))
       throw new QuoinError('WRONG_ARGUMENTS', 'session must have 16 hexadecimal digits, not all of them 0');
-    // With a default, writes on a second stream of the session would be taken for repeats of its first writes.
+    // If `first_sequence` had a default, writes on a second stream of the session would be mistaken for retries of its first
+    // writes.
     if (session !== '' && firstSequence === 0)
       throw new QuoinError('WRONG_ARGUMENTS', 'the first request of a named session needs first_sequence');
     this.#session = session === '' ? undefined : session.toLowerCase();
@@ -201,7 +202,7 @@ export class SessionStream {
     return { session, sequence, acknowledgedBelow, version };
   }
 
-  /** Counts an operation that the store has answered. */
+  /** Records the latency of an operation that the store has completed. */
   count({ isWrite }: CommandDefinition, { startedAtMs }: PendingReply): void {
     const { traffic } = this.#gateway;
     if (traffic !== undefined)
@@ -226,7 +227,7 @@ export class SessionStream {
     if (pending.open === 0 && pending === this.#pending[0]) this.#send();
   }
 
-  /** Sends the replies that are complete, as far as the client takes them. */
+  /** Sends completed replies in order, until the stream applies backpressure. */
   #send(): void {
     const call = this.#call;
     let sent = 0;

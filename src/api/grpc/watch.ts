@@ -8,10 +8,10 @@ import { untilRoom } from './lists.js';
 import type { Change, WatchReply, WatchRequest } from './messages.js';
 import { bucketOf, bytesOf } from './operations.js';
 
-/** How often a watch without changes says where it is. */
+/** The interval at which an idle watch reports its position. */
 const PROGRESS_MS = 10_000;
 const NOTHING = Buffer.alloc(0);
-/** The number of `CHANGE_TYPE_RESET` follows those of the changes. */
+/** `CHANGE_TYPE_RESET` has the enum value after those of `CHANGE_TYPES`. */
 const RESET: Change = { type: CHANGE_TYPES.length, key: NOTHING, value: NOTHING, version: 0 };
 
 function changesOf({ kind, changes }: WatchEvent): readonly Change[] {

@@ -24,7 +24,7 @@ class GatheredBody {
   #sizeBytes = 0;
   #whole: Buffer | undefined;
 
-  /** NaN: the size was not announced. */
+  /** `announcedBytes` is the Content-Length, or NaN if there was none. */
   constructor(announcedBytes: number) {
     this.#announcedBytes = announcedBytes;
   }

@@ -1,4 +1,4 @@
-/** What a request on keys may choose in its query: how new a value must be, and how many replicas answer or have it. */
+/** Query parameters for requests on keys: the read consistency, and the read and write quorums. */
 import { QuoinError } from '../../base/errors.js';
 import type { QuorumChoice, ReadConsistency } from '../../replication/request.js';
 import { parseDurationMs } from '../../server/configuration/index.js';
@@ -17,7 +17,7 @@ export const R = { r: about(COUNT, 'In eventual buckets: replicas that must answ
 export const W = { w: about(COUNT, 'In eventual buckets: replicas that must have it.') };
 export const TOKEN = { token: about(COUNT, 'Of a lock: writes only while the token holds it.') };
 
-/** `?token=` of a write. */
+/** Parses the fencing token of a write from `?token=`. */
 export function tokenOf(query: Query): number | undefined {
   const text = query.bytes('token');
   const token = parseCount(text) ?? 0;

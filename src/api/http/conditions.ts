@@ -20,7 +20,7 @@ export function entityTag(version: number | bigint): string {
   return `"${version}"`;
 }
 
-/** A condition for the store: `any`, `absent`, `present` or a version. */
+/** Converts an If-Match header to a condition for the store: `present` or a version. */
 function conditionOfMatch(ifMatch: string): string {
   if (ifMatch === '*') return 'present';
   const version = /^"([1-9]\d{0,15})"$/.exec(ifMatch)?.[1];
@@ -43,7 +43,7 @@ export function writeCondition(headers: IncomingHttpHeaders): string {
   throw new QuoinError('WRONG_ARGUMENTS', 'a write takes no If-None-Match but *');
 }
 
-/** True when a reader that sent If-None-Match already has this version. */
+/** Returns whether the If-None-Match header of a read matches this version. */
 export function alreadyHas(headers: IncomingHttpHeaders, version: number | bigint): boolean {
   const ifNoneMatch = headers['if-none-match'];
   if (ifNoneMatch === undefined) return false;
@@ -54,7 +54,7 @@ export function alreadyHas(headers: IncomingHttpHeaders, version: number | bigin
     .some((part) => part === '*' || part === tag);
 }
 
-/** True when a reader asks for a version (If-Match) that is not the present one. */
+/** Returns whether a read has an If-Match header that does not match the current version. */
 export function wantsAnother(headers: IncomingHttpHeaders, version: number | bigint): boolean {
   const ifMatch = headers['if-match'];
   if (ifMatch === undefined) return false;

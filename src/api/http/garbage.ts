@@ -1,4 +1,4 @@
-/** Answers to input that does not reach the framework: a problem document, then the end of the connection. */
+/** Responses to input that never reaches the framework: each sends a problem document and closes the connection. */
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { visibleJson } from '../../base/visible-text.js';
@@ -12,7 +12,7 @@ const REMEDIES: Readonly<Record<number, string>> = {
 
 /** Answers bytes that are not valid HTTP. */
 export function refuseGarbage(error: Error & { readonly code?: string }, socket: Socket): void {
-  // Called again for further input, until the client has closed.
+  // Node.js calls this again for any further input, until the client closes the connection.
   if (socket.writableEnded) return;
   if (error.code === 'ECONNRESET' || !socket.writable) {
     socket.destroy();

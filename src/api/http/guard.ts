@@ -14,16 +14,16 @@ import { keyOfTarget } from './url.js';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** The route only answers that its path lacks the method. */
+    /** Whether the route exists only to respond with 405 Method Not Allowed. */
     refusesMethod?: boolean;
   }
   interface FastifyRequest {
-    /** The user whose rights count. Set for every route that needs a user. */
+    /** The authenticated caller. Set for every route that requires a user. */
     caller: Caller | undefined;
   }
 }
 
-/** The bucket and the key that the target of a request names. */
+/** Returns the bucket and the key named in the request's URL. */
 function placeOf(route: Route, request: FastifyRequest): Omit<OperationNeed, 'right'> {
   if (route.hasKeyInQuery === true) return { bucket: 'default', key: queryOf(route, request).bytes('key') };
   const { bucket, name } = request.params as Partial<HttpCall['path']>;
@@ -82,7 +82,7 @@ export function guardRequests(
     const { route } = routeOptions.config;
     if (route === undefined || route.needs === ANYBODY) return undefined;
     if (route.method !== 'GET' || route.isChange === true) refuseForeignPage(raw, origins);
-    // Where a login is needed, a page at a rebound name has no password to send.
+    // The DNS rebinding check is needed only without logins: a page at a rebound name has no password to send.
     if (access.openAccount !== undefined) refuseForeignName(raw, origins, isNodeName);
     const { remoteAddress = '?', remotePort = 0 } = raw.socket;
     const found = access.callerOf(raw.headers.authorization, formatAddress(remoteAddress, remotePort));

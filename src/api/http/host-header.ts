@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import { QuoinError } from '../../base/errors.js';
 import { HTTP_REMEDY } from './problem.js';
 
-/** Throws PROTOCOL_ERROR. */
+/** Throws PROTOCOL_ERROR if the Host header is repeated, or is missing in HTTP/1.1. */
 export function checkHostHeader({ httpVersion, rawHeaders }: IncomingMessage): void {
   let hosts = 0;
   for (let at = 0; at < rawHeaders.length; at += 2) {

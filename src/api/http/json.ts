@@ -38,14 +38,17 @@ const JSON_TYPES: Readonly<Record<string, string>> = {
   integer: 'a number',
 };
 
-/** What is wrong with one value; undefined: nothing. The handler checks the range of numbers. */
+/** Returns an error message if the value does not match the schema, otherwise undefined. The handler checks the range of numbers. */
 function complaintOf(value: unknown, { type, enum: values }: Schema): string | undefined {
   if (Array.isArray(values) && !values.includes(value)) return `must be one of ${values.join(', ')}`;
   const jsonType = type === 'integer' ? 'number' : type;
   return typeof value === jsonType ? undefined : `must be ${JSON_TYPES[String(type)]}`;
 }
 
-/** Reads an object by a schema that has texts, numbers and flags only. Refuses unknown keys, missing keys and values of other types. */
+/**
+ * Parses a JSON object against a schema of strings, numbers and booleans. Rejects unknown keys, missing keys and values of the
+ * wrong type.
+ */
 export function readJson<Value>(schema: Schema<Value>, body: Buffer | undefined): Value {
   const value = jsonObject(body);
   const properties = schema.properties as Readonly<Record<string, Schema>>;

@@ -22,7 +22,7 @@ import { invariant } from '../../base/errors.js';
 import type { ConnectionPlaces } from '../connection-places.js';
 import { refuseConnection, refuseInsecure, refuseTunnel } from './garbage.js';
 
-/** Requests whose clients wait before they send the body. */
+/** Requests with `Expect: 100-continue` whose clients are still waiting to send the body. */
 const waiting = new WeakMap<IncomingMessage, ServerResponse>();
 
 /** True while the client waits before it sends the body of this request. */
@@ -30,7 +30,7 @@ export function isHoldingBody(request: IncomingMessage): boolean {
   return waiting.has(request);
 }
 
-/** Asks for the body if the client waits. */
+/** Sends `100 Continue` if the client is waiting for it. */
 export function askForBody(request: IncomingMessage): void {
   waiting.get(request)?.writeContinue();
   waiting.delete(request);
@@ -64,7 +64,7 @@ export interface ListenerOptions {
   readonly traffic?: ConnectionCounter | undefined;
   /** Default: connections are not encrypted. */
   readonly security?: ConnectionSecurity | undefined;
-  /** How long the headers of a request on this connection may be. Default: what the server's options say. */
+  /** Returns the maximum size of request headers on this connection. Defaults to the server's option. */
   readonly headerBytesOf?: (socket: Socket) => number;
 }
 
@@ -106,7 +106,7 @@ export function createHttpListener(
       accept(accepted);
     }
   });
-  // There are more than `maxConnections`.
+  // Node.js emits `drop` for connections above `maxConnections`.
   server.on('drop', () => traffic?.refuse());
   server.on('connect', (_request: IncomingMessage, socket: Socket) => refuseTunnel(socket));
   return server;

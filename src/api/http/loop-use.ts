@@ -1,10 +1,10 @@
-/** How much of the time the event loop of this node has work. It is sampled by the node's own ticks. */
+/** The event loop utilization of this node, sampled on the node's own ticks. */
 import type { NodeServer } from '../../server/types.js';
 
 const SAMPLE_MS = 10_000;
 
 export class LoopUse {
-  /** Over the last ten seconds or more, from 0 to 1. */
+  /** The busy fraction, from 0 to 1, over the last sample of ten seconds or more. */
   share = 0;
   #since = performance.eventLoopUtilization();
 

@@ -5,7 +5,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { problemOf, sendProblem } from './problem.js';
 
-/** Collects the paths that are added from now on. The returned function adds the refusing routes. */
+/** Starts collecting the paths of new routes. The returned function adds the 405 routes for them. */
 export function refusesOtherMethods(server: FastifyInstance): () => void {
   const methodsOf = new Map<string, Set<string>>();
   server.addHook('onRoute', ({ url, method }) => {
@@ -25,7 +25,7 @@ export function refusesOtherMethods(server: FastifyInstance): () => void {
           problemOf('METHOD_NOT_ALLOWED', `${request.method} is not for this path; there is ${allow}`),
         );
       };
-      // In a hook, so that the body is not read.
+      // Reject in a hook, so that the body is not read.
       server.route({
         method: missing,
         url,

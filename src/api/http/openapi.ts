@@ -69,7 +69,7 @@ function operationJson(operationId: string, route: Route): Json {
   };
 }
 
-/** `routes`: by `operationId`, which generated clients use as names. */
+/** `routes` is keyed by `operationId`, which generated clients use as method names. */
 export function openApiDocument(routes: Readonly<Record<string, Route>>): Json {
   const paths: Record<string, Record<string, Json>> = {};
   for (const [name, route] of Object.entries(routes)) {

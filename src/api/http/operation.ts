@@ -31,7 +31,7 @@ import {
 import { isObject, jsonBytes } from './json.js';
 import { ttlArgument } from './routes/kv.js';
 
-/** An operation's place in the list and its fields, for `OperationKind`. */
+/** An operation's position in the list (for error messages) and its fields, as passed to `OperationKind`. */
 interface Item {
   readonly place: string;
   readonly fields: JsonObject;
@@ -39,11 +39,11 @@ interface Item {
 }
 
 interface OperationKind {
-  /** Fields beside `op` and `key`. */
+  /** The fields allowed in addition to `op` and `key`. */
   readonly fields: readonly string[];
   /** The right that it needs. */
   readonly right: string;
-  /** The command, and its arguments behind the key. */
+  /** Returns the command and the arguments that follow the key. */
   commandOf(item: Item): readonly [CommandDefinition, ...Buffer[]];
   resultOf(reply: Reply | undefined): JsonObject;
 }
@@ -58,7 +58,7 @@ export interface Operation {
   };
   /** Runs before `command`, and has no result of its own. */
   readonly preparation: QueuedCommand | undefined;
-  /** Version that the key must have; 0: it must be absent. */
+  /** The version that the key must have, or 0 if the key must be absent. */
   readonly version: number | undefined;
 }
 
@@ -203,7 +203,7 @@ export function parseOperation(
   return { kind, key, command, preparation, version: conditionOf(fields, place) };
 }
 
-/** Throws the error in a reply. */
+/** Converts a reply to the operation's JSON result. Throws if the reply is an error. */
 export function resultOf({ kind }: Operation, reply: Reply | undefined): JsonObject {
   if (reply instanceof ErrorReply) throw errorOfReply(reply);
   return kind.resultOf(reply);

@@ -17,7 +17,7 @@ import { isLoopbackHost } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 
 export interface OriginRules {
-  /** Pages that may do what their users may: `https://console.example.com`. */
+  /** Trusted origins, such as `https://console.example.com`. Their pages act with the full rights of their users. */
   readonly origins: readonly string[];
   /** Further names under which browsers reach this node. */
   readonly hosts: readonly string[];
@@ -33,14 +33,14 @@ function word(header: string | readonly string[] | undefined): string | undefine
   return typeof header === 'string' ? header.trim().toLowerCase() : header?.[0]?.trim().toLowerCase();
 }
 
-/** Host and port of a URL or of a `Host` header; undefined: there is none, as in the origin `null`. */
+/** Returns the host and port of a URL or a `Host` header, or undefined if there is none. */
 function hostIn(text: string | undefined): string | undefined {
   if (text === undefined) return undefined;
   const url = text.includes('://') ? text : `http://${text}`;
   return URL.canParse(url) ? new URL(url).host : undefined;
 }
 
-/** Does the request come from a page that this node did not serve? */
+/** Returns whether the request comes from a page that this node did not serve. */
 function isFromElsewhere({ headers }: IncomingMessage): boolean {
   const site = word(headers['sec-fetch-site']);
   if (site !== undefined) return site !== 'same-origin' && site !== 'none';
@@ -52,7 +52,7 @@ function isFromElsewhere({ headers }: IncomingMessage): boolean {
   return from === undefined || !own.includes(from);
 }
 
-/** Throws CROSS_ORIGIN. For requests that change something. */
+/** Throws CROSS_ORIGIN if the request comes from a page of an untrusted origin. Called for requests that change something. */
 export function refuseForeignPage(request: IncomingMessage, { origins }: OriginRules): void {
   const origin = word(request.headers.origin);
   if (origin !== undefined && origins.includes(origin)) return;
@@ -72,7 +72,10 @@ function isFromBrowser({ headers }: IncomingMessage): boolean {
   );
 }
 
-/** Throws CROSS_ORIGIN. `isKnown`: is this the host name of a node? */
+/**
+ * Guards against DNS rebinding: throws CROSS_ORIGIN if a local browser uses an unknown public host name. `isKnown` returns
+ * whether a host name belongs to a node.
+ */
 export function refuseForeignName(
   request: IncomingMessage,
   { hosts }: OriginRules,

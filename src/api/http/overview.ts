@@ -1,6 +1,6 @@
 /**
- * The whole cluster as the dashboard and `quoin top` show it. They ask one node, which asks all others (`src/server/reports.ts`) and adds up what they
- * report. Requests of the same moment share one round of questions.
+ * The cluster-wide view for the dashboard and `quoin top`. They query one node, which queries all others
+ * (`src/server/reports.ts`) and aggregates their reports. Concurrent requests share one round of queries.
  */
 import { asList, asObject, type JsonObject } from '../../base/json-values.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -14,15 +14,15 @@ import { RateSum, stepIn } from './rates.js';
 import type { HttpGateway } from './route.js';
 import { clusterJson } from './routes/cluster.js';
 
-/** How long an answer serves further requests. */
+/** How long a result is reused for further requests. */
 const SHARED_MS = 900;
-/** By then the other nodes, too, have seen the end of a step. */
+/** The delay after the end of a step by which the other nodes have also completed it. */
 const SETTLED_MS = 100;
 
-/** Slow commands that a node reports, and that the cluster's list keeps. */
+/** The maximum number of slow commands in a node's report and in the merged list. */
 const MAX_SLOW_COMMANDS = 128;
 
-/** A node of an older release answers a subject that it does not know with an empty object. */
+/** A request for a report. A node of an older release responds to an unknown subject with an empty object. */
 type Question =
   | { readonly about: 'status' | 'bucketBytes' | 'slowLog' }
   | { readonly about: 'rates'; readonly from: number };
@@ -32,7 +32,7 @@ interface SharedAnswer {
   readonly answer: Promise<JsonObject>;
 }
 
-/** What a node reports of itself: its answer to `GET /v1/cluster`, without what the cluster map says. */
+/** Returns this node's status report: its response to `GET /v1/cluster`, without the data that is in the cluster map. */
 function ownPartOf(gateway: HttpGateway): JsonObject {
   const { nodes, groups, ...own } = clusterJson(gateway, false);
   const peers = asList(nodes)
@@ -51,7 +51,7 @@ function ownPartOf(gateway: HttpGateway): JsonObject {
   };
 }
 
-/** Adds what the map says of the node's groups. */
+/** Completes the groups in a node's report with their data from the cluster map. */
 function viewFrom(part: JsonObject, map: JsonObject): JsonObject {
   const known = new Map(
     asList(map.groups)
@@ -97,7 +97,7 @@ function listSlowCommands({ node, resp }: HttpGateway): SlowCommand[] {
   }));
 }
 
-/** What this node answers to another one that shows the cluster. */
+/** Builds this node's report for a node that is assembling the overview. */
 function reportOf(gateway: HttpGateway, question: JsonObject): JsonObject {
   if (question.about === 'status') return ownPartOf(gateway);
   if (question.about === 'bucketBytes')
@@ -116,12 +116,12 @@ export class ClusterOverview {
       JSON.stringify(reportOf(gateway, asObject(JSON.parse(about) as unknown)));
   }
 
-  /** The same as `quoin cluster status --json` prints, and more for people. */
+  /** Returns what `quoin cluster status --json` prints, plus extra fields for display. */
   status(): Promise<JsonObject> {
     return this.#share('status', () => this.#gatherStatus());
   }
 
-  /** What the clients of all nodes have asked for since this time, within the last hour. */
+  /** Returns the client request rates of all nodes since `afterMs`, for at most the last hour. */
   rates(afterMs: number): Promise<JsonObject> {
     const nowMs = this.#gateway.node.clusterTimeMs();
     const end = Math.floor((nowMs - SETTLED_MS) / STEP_MS);
@@ -226,7 +226,7 @@ export class ClusterOverview {
 
 const overviews = new WeakMap<HttpGateway, ClusterOverview>();
 
-/** The one of this server. */
+/** Returns the overview of this server, creating it on first use. */
 export function overviewOf(gateway: HttpGateway): ClusterOverview {
   let overview = overviews.get(gateway);
   if (overview === undefined) {

@@ -10,7 +10,7 @@ import { errorOfReply } from '../gateway.js';
 
 declare module 'fastify' {
   interface FastifyReply {
-    /** Why the request failed. Undefined: it did not. */
+    /** The error code if the request failed. */
     errorCode?: ErrorCode;
   }
 }
@@ -77,7 +77,10 @@ export function problemOfError(error: unknown): Problem {
   return problemOf('INTERNAL', String(error));
 }
 
-/** For `Basic` a browser asks its user by itself. The script of a page, like the dashboard's, has a form of its own. */
+/**
+ * Chooses the `WWW-Authenticate` challenge. `Basic` makes a browser show its own login dialog, so scripts, such as the dashboard
+ * with its login form, get `Bearer`.
+ */
 function challengeTo({ headers }: FastifyRequest): string {
   const isScript = headers['sec-fetch-dest'] === 'empty';
   return isScript ? 'Bearer realm="quoin"' : 'Basic realm="quoin", charset="UTF-8"';

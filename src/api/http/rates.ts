@@ -6,7 +6,7 @@ import type { DurationSeries, RateSeries } from '../status/rate-series.js';
 
 const CLASSES = DURATION_BOUNDS_MS.length + 1;
 
-/** Returns the duration that this fraction of the requests did not exceed. Within a class they count as spread evenly. */
+/** Returns the duration that this fraction of the requests did not exceed, interpolating linearly within a histogram bucket. */
 export function quantileMs(counts: ArrayLike<number>, fraction: number): number | null {
   const total = Array.from(counts).reduce((sum, count) => sum + count, 0);
   if (total === 0) return null;
@@ -24,7 +24,7 @@ export function quantileMs(counts: ArrayLike<number>, fraction: number): number 
   return null;
 }
 
-/** The requests of all nodes in the steps from `first` to before `end`. */
+/** Sums the requests of all nodes over the steps from `first` (inclusive) to `end` (exclusive). */
 export class RateSum {
   readonly #first: number;
   readonly #end: number;

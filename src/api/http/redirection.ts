@@ -31,7 +31,7 @@ function withoutRedirect(target: string): string {
   );
 }
 
-/** The address to redirect to; undefined: the request is answered here. */
+/** Returns the URL to redirect to, or undefined if this node handles the request. */
 export function redirectionOf(
   { gateway: { node }, query, request }: HttpCall,
   bucket: BucketDescription,

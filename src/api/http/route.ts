@@ -1,6 +1,6 @@
 /**
- * An HTTP route is one object. Its registration in the framework, the check of its caller, the OpenAPI document and the table in `docs/http.md` follow
- * from it.
+ * An HTTP route is defined by one object. Its Fastify registration, its authorization check, the OpenAPI document and the table
+ * in `docs/http.md` are all derived from it.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ConnectionSecurity } from '../../base/connection-security.js';
@@ -16,7 +16,7 @@ import { Query } from './url.js';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** Absent: the path lacks the method. */
+    /** Absent on the routes that only respond with 405. */
     route?: Route;
   }
 }
@@ -29,7 +29,7 @@ export interface Content {
 export interface Answer {
   readonly description: string;
   readonly content?: Content;
-  /** With their descriptions. */
+  /** Maps the names of response headers to their descriptions. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -53,7 +53,7 @@ export interface HttpGateway extends Gateway {
   readonly loopUse: LoopUse;
   /** Warnings for the operator. */
   readonly warnings: () => readonly string[];
-  /** Aborted when the server closes: streams without an end stop then. */
+  /** Aborted when the server closes, which ends open-ended streams. */
   readonly closing: AbortSignal;
   /** The node's Redis-protocol server, for the console and the slow log. */
   readonly resp?: Pick<RunningRespServer, 'run' | 'slowLog'> | undefined;
@@ -64,16 +64,16 @@ export interface HttpGateway extends Gateway {
 /** One request, as the handler of its route sees it. */
 export interface HttpCall {
   readonly gateway: HttpGateway;
-  /** The segments of the path that have names in the route. */
+  /** The path parameters. */
   readonly path: Readonly<Record<'bucket' | 'name' | 'id' | 'group', string>>;
   readonly query: Query;
-  /** Undefined: there is none, or it has not been read yet. */
+  /** Undefined if the request has no body, or it has not been read yet. */
   readonly body: Buffer | undefined;
   readonly request: FastifyRequest;
   readonly reply: FastifyReply;
 }
 
-/** For a request that waits: aborted when its client has gone, or the server closes. */
+/** Returns a signal for long-running requests that is aborted when the client disconnects or the server closes. */
 export function endOf({ gateway, reply }: HttpCall): AbortSignal {
   const gone = new AbortController();
   const end = (): void => gone.abort();
@@ -86,37 +86,37 @@ export function endOf({ gateway, reply }: HttpCall): AbortSignal {
 }
 
 export interface Route {
-  /** A GET is a HEAD as well. */
+  /** A GET route also serves HEAD. */
   readonly method: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
   /** `:name` stands for one segment. */
   readonly path: string;
-  /** The right that its caller needs, or a word of `../access/needs.ts`. */
+  /** The right that the caller needs, or one of the constants in `../access/needs.ts`. */
   readonly needs: string;
   readonly tag: 'Keys' | 'Buckets' | 'Cluster' | 'Node' | 'Other replicas';
   readonly summary: string;
   /**
-   * The parameters of the route. A name that ends with `!` marks a required one, and a list may be given several times. Unknown parameters are refused.
-   * Absent: the query is ignored.
+   * The query parameters. A name that ends with `!` is required, and a list parameter may be repeated. Unknown parameters are
+   * rejected. If this is absent, the query is ignored.
    */
   readonly query?: Readonly<Record<string, Schema>>;
   readonly headers?: Readonly<Record<string, Schema>>;
   readonly body?: Content;
   /** Default: `MAX_ADMIN_BODY_BYTES`. A body of `BYTES` is a value and has the limit of values. */
   readonly maxBodyBytes?: number;
-  /** By status. Failures are the same for all routes. */
+  /** The responses by status code. Error responses are the same for all routes. */
   readonly answers: Readonly<Record<number, Answer>>;
   /** A GET that changes something: web pages of other origins may not send it, and there is no HEAD. */
   readonly isChange?: boolean;
   readonly hasNoHead?: boolean;
   /** How a route on keys counts in the rates of requests. Default: a GET is a read, and any other method is a write. */
   readonly countsAs?: 'read' | 'nothing';
-  /** Its key is in the query and belongs to the default bucket. */
+  /** Whether the key is a query parameter. Such a key belongs to the default bucket. */
   readonly hasKeyInQuery?: boolean;
-  /** True: unknown parameters are ignored, since probes may add their own. */
+  /** Whether unknown query parameters are ignored, since probes may add their own. */
   readonly ignoresOtherParameters?: boolean;
   /**
-   * Refuses what can be refused without the body, for clients that wait before they send it (`Expect: 100-continue`). Called only for these;
-   * `handle` checks the same.
+   * Validates what it can before the body is sent. Called only for requests with `Expect: 100-continue`; `handle` makes the same
+   * checks.
    */
   readonly checkHead?: (call: HttpCall) => unknown;
   /** Returns an object to be sent as JSON, or the reply that it has sent. */

@@ -77,7 +77,7 @@ const EVENTUAL_POLICY = {
 };
 const BOUNDS = { 'maxIdle?': DURATION, 'maxMemory?': SIZE, 'eviction?': TEXT, 'history?': SIZE };
 const REPLICATION = oneOf(REPLICATIONS.map(({ name }) => name));
-/** A run of slots, ends included, and its group. */
+/** An inclusive slot range and the group that owns it. */
 export const OWNED_SLOTS = { first: SLOT, last: SLOT, group: COUNT };
 const ADDRESSES = { id: TEXT, resp: TEXT, http: TEXT, grpc: TEXT };
 

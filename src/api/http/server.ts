@@ -48,7 +48,7 @@ export interface HttpServerOptions extends ListenerOptions {
   readonly warnings?: () => readonly string[];
   /** Web pages that may use this node. Default: only its own. */
   readonly origins?: OriginRules;
-  /** Default: the node has no console and no slow log. */
+  /** The RESP server. Without it, the node has no console and no slow log. */
   readonly resp?: HttpGateway['resp'];
 }
 
@@ -71,7 +71,7 @@ const IDLE_TIMEOUT_MS = 72_000;
 const CLOSE_GRACE_MS = 2000;
 
 function countRequest(traffic: ServerTraffic, route: Route, { errorCode, elapsedTime }: FastifyReply): void {
-  // Probes ask these, and a node that is not ready is no error of theirs.
+  // Health probes call these routes, and a node that is not ready does not count as a client error.
   if (route.tag === 'Node') return;
   if (errorCode !== undefined) traffic.fail(errorCode);
   // A watch lasts as long as its client wants.
@@ -104,7 +104,7 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
       createHttpListener(
         {
           maxHeaderSize: MAX_HEADER_BYTES,
-          // `checkHostHeader` refuses it with a problem.
+          // `checkHostHeader` rejects a missing Host header instead, with a problem document.
           requireHostHeader: false,
           requestTimeout: RECEIVE_TIMEOUT_MS,
           headersTimeout: HEADERS_TIMEOUT_MS,
@@ -189,7 +189,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
       `listen.http: ${options.address} is not a valid address (host:port)`,
     );
   const closing = new AbortController();
-  // Each request that waits listens to it.
+  // Every long-running request adds a listener to this signal.
   setMaxListeners(0, closing.signal);
   const gateway: HttpGateway = {
     closing: closing.signal,
@@ -204,7 +204,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     metrics: createMetrics({ node: options.node, security: options.security }),
     access: options.access ?? new AccessControl(() => options.node.users()),
   };
-  // It answers the other nodes from now on.
+  // Create the overview now, so that it serves report requests from other nodes from the start.
   overviewOf(gateway);
   const server = build(gateway, options);
   server.server.maxConnections = options.limits?.maxConnections ?? LIMITS.maxConnections;
@@ -213,7 +213,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     const [host = listenAt.host] = await hostsOf(listenAt.host);
     await server.listen({ host, port: listenAt.port });
     const { port } = parseAddress(boundAddress(server.server)) ?? listenAt;
-    // With the options of `http.Server`, which serves and closes these connections like its own.
+    // The additional listeners use the socket options of `http.Server`, which serves and closes their connections like its own.
     others = await listenBeside({ host: listenAt.host, port }, () =>
       createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
         server.server.emit('connection', socket),

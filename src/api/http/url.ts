@@ -38,7 +38,7 @@ function percentDecode(text: string, plusIsSpace: boolean): Buffer | undefined {
   return bytes.subarray(0, length);
 }
 
-/** Path and query of a request's target, also when it is a whole URL; `*` stays. */
+/** Returns the path and query of a request target, which may be an absolute URL. `*` is returned unchanged. */
 export function originForm(target: string): string {
   if (target.startsWith('/') || target === '*') return target;
   const relative = target.replace(/^[a-z][a-z0-9+.-]*:\/\/[^/?#]*/i, '');
@@ -66,7 +66,7 @@ export function keyOfTarget(target: string): Buffer {
   return key;
 }
 
-/** A client that sends a `#` has not encoded it: two keys that differ only behind it would be one. */
+/** Rejects a target with an unencoded `#`: two keys that differ only after it would be treated as the same key. */
 export function checkTarget(target: string): void {
   if (target.includes('#'))
     throw new QuoinError('WRONG_ARGUMENTS', "the request's target holds a '#'; encode it as %23");
@@ -77,8 +77,8 @@ export class Query {
   readonly #values = new Map<string, Buffer[]>();
 
   /**
-   * Throws WRONG_ARGUMENTS on parameters that are broken or unknown, and on those given twice that are no lists. `parameters`: as in
-   * `Route.query`. `ignoresOthers`: unknown and broken ones do not matter.
+   * Throws WRONG_ARGUMENTS for malformed or unknown parameters, and for repeated ones that are not lists. `parameters` is as in
+   * `Route.query`. With `ignoresOthers`, unknown and malformed parameters are skipped.
    */
   constructor(url: string, parameters: Readonly<Record<string, Schema>> = {}, ignoresOthers = false) {
     const start = url.indexOf('?');
@@ -121,12 +121,12 @@ export class Query {
     return this.bytes(name)?.toString('utf8');
   }
 
-  /** All values of a list; undefined: it is not given. */
+  /** Returns all values of a list parameter, or undefined if it is absent. */
   texts(name: string): readonly string[] | undefined {
     return this.#values.get(name)?.map((value) => value.toString('utf8'));
   }
 
-  /** False when it is not given. */
+  /** Parses a boolean parameter, which defaults to false. */
   flag(name: string): boolean {
     const text = this.text(name) ?? 'false';
     if (text === 'true' || text === 'false') return text === 'true';

@@ -1,4 +1,4 @@
-/** Checks that come before those of a command's keys, and queues the commands of a transaction. */
+/** The checks that run before a command's keys are checked, and the queuing of commands in a transaction. */
 import { placesOf } from '../../base/key-places.js';
 import { levelOf } from '../../base/levels.js';
 import { levelTooLow } from '../../store/command-levels.js';
@@ -19,7 +19,7 @@ import { lower } from './words.js';
 /** Redis treats a monitor as a replica. */
 const NOT_FOR_MONITORS = invalidArgument("Replica can't interact with the keyspace");
 
-/** The error for a command that must not run; undefined: it may run or be queued. */
+/** Returns an error if the command must not run, or undefined if it may run or be queued. */
 export function refusalOfCall(
   client: ClientSession,
   entry: CommandEntry,
@@ -32,7 +32,7 @@ export function refusalOfCall(
   if (client.authenticated)
     return refusalOfRights(client, entry, args, server.access) ?? refusalOfSubscriber(client, entry, args);
   if (!server.access.isWaiting) return server.noAuthentication;
-  // Probes may ask whether the node is there.
+  // PING stays allowed, so that probes can check that the node is alive.
   return entry.name === 'ping' ? undefined : server.usersUnknown;
 }
 
@@ -76,7 +76,7 @@ export function queueCommand(
   return refusal ?? transaction.add(client.bucket, entry, args, sizeBytes);
 }
 
-/** The first words of HTTP requests that a web page can send to this port. */
+/** Returns whether a command name is the start of a line of an HTTP request, which a web page can send to this port. */
 export function isForeignProtocol(name: Buffer): boolean {
   if (name.length !== 4 && name.length !== 5) return false;
   const text = name.toString('latin1').toLowerCase();

@@ -19,7 +19,7 @@ import type { CallTarget, ClientSession } from './session.js';
 import type { ReplyTransform } from './transaction.js';
 import { lower } from './words.js';
 
-/** Words of the option `STAMP`, with its name. */
+/** The number of arguments in the `STAMP` option, including its name. */
 export const STAMP_WORDS = 5;
 const SESSION = /^(?!0{16})[0-9a-f]{16}$/;
 const BAD_STAMP = invalidArgument(
@@ -47,17 +47,20 @@ function stampOf(words: readonly Buffer[], at: number): SessionStamp | ErrorRepl
   return { session, sequence, acknowledgedBelow, version: version === 0 ? undefined : version };
 }
 
-/** The options behind the required words. */
+/** The options that follow the required arguments. */
 export class CallOptions {
   ttl: Buffer | undefined;
   condition: Buffer | undefined;
   session: SessionStamp | undefined;
   r: number | undefined;
   w: number | undefined;
-  /** Of a lock that must be held. */
+  /** Fencing token: the write fails unless the token still holds its lock. */
   token: number | undefined;
 
-  /** Reads the words from `from` on; `known`: the options of the command. Returns an error for invalid ones. */
+  /**
+   * Parses the arguments from index `from` on. `known` lists the options that the command accepts. Returns an error for an
+   * invalid option.
+   */
   read(words: readonly Buffer[], from: number, known: ReadonlySet<string>): ErrorReply | undefined {
     for (let at = from; at < words.length; at += 2) {
       const name = lower(words[at]);
@@ -83,7 +86,7 @@ export class CallOptions {
 
 const FENCED_REPLY: ReplyTransform = { transform: fencedReplyIn };
 
-/** Submits the store's command for `QUOIN.…`. The first two words are bucket and key. */
+/** Submits the store's command for `QUOIN.…`. The first two entries of `words` are the bucket and the key. */
 export function submitCall(
   client: ClientSession,
   server: ServerState,

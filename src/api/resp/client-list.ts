@@ -14,13 +14,13 @@ export function isValidName(name: string): boolean {
 /** The types of connections in Redis. Quoin's clients are `normal` or `pubsub`. */
 const TYPES = ['normal', 'master', 'replica', 'slave', 'pubsub'] as const;
 
-/** Undefined: there is no such type. */
+/** Returns a filter for clients of this type, or undefined if the type is unknown. */
 export function clientsOfType(type: string): ((client: ClientSession) => boolean) | undefined {
   if (!(TYPES as readonly string[]).includes(type)) return undefined;
   return (client) => type === (client.isSubscriber ? 'pubsub' : 'normal');
 }
 
-/** One line, without its line end. */
+/** Formats a client as one line of CLIENT LIST, without the newline. */
 export function describeClient(client: ClientSession): string {
   const now = performance.now();
   const { bucket, transaction, link, tracking } = client;

@@ -1,6 +1,6 @@
 /**
- * A connection's command that waits (`server/waits`). Later commands wait behind it, but the socket is still read: otherwise the end of the
- * connection would go unnoticed, and the command would take an element for a client that is gone.
+ * A blocking command on a connection (`server/waits`). Later commands queue behind it, but the socket is still read: otherwise
+ * the end of the connection would go unnoticed, and the command would take an element for a client that is gone.
  *
  * Invariant: no attempt begins after the user has lost its right, but what a write in flight has taken is always sent.
  */
@@ -15,15 +15,18 @@ import { refusalOfRights } from './rights.js';
 import type { ServerState } from './server-state.js';
 import type { WaitingCommand } from './session.js';
 
-/** Memory for a chunk besides its bytes. */
+/** The memory overhead of a buffered chunk. */
 const CHUNK_BYTES = 128;
 
 const UNBLOCKED = new ErrorReply('WRONG_ARGUMENTS', 'UNBLOCKED client unblocked via CLIENT UNBLOCK');
-/** It is never sent: as in Redis the connection ends without a reply, so that clients repeat the command when they have reconnected. */
+/**
+ * A sentinel that is never sent. As in Redis, the connection closes without a reply, so that clients retry the command after
+ * reconnecting.
+ */
 const ENDED = ErrorReply.of('SHUTTING_DOWN', 'the connection has ended');
 
 export class ClientWait implements Completion, Route, WaitingCommand {
-  /** Undefined: the command does not wait. */
+  /** The wait in progress, or undefined if the command is not waiting. */
   running: RunningWait | undefined;
   readonly #pending: PendingReply;
   readonly #parser: RequestParser;
@@ -109,7 +112,7 @@ export class ClientWait implements Completion, Route, WaitingCommand {
     const { session } = pending.owner;
     session.wait = undefined;
     session.lastActiveMs = performance.now();
-    // The time of waiting is not latency.
+    // Time spent blocked does not count as latency.
     if (this.isBlocked || reply === NULL_ARRAY) pending.startedAtMs = session.lastActiveMs;
     if (reply === ENDED) {
       session.link.closeAfterReply();

@@ -1,18 +1,24 @@
 /**
- * Shows the cluster map as Redis Cluster's clients expect it: the leader of a group is the master of its slots. A node that leads several
- * groups is one master with several ranges of slots. A node that leads none is a replica in all its groups, except in `CLUSTER NODES`,
+ * Shows the cluster map as Redis Cluster's clients expect it: the leader of a group is the master of its slots. A node that leads
+ * several
+ * groups is one master with several ranges of slots. A node that leads none is a replica in all its groups, except in `CLUSTER
+ * NODES`,
  * which allows one master only: there it is a replica of the leader of its first group.
  *
- * For these clients a node is either a master or a replica: ioredis and node-redis keep one connection with one role for each address. So a
+ * For these clients a node is either a master or a replica: ioredis and node-redis keep one connection with one role for each
+ * address. So a
  * node that leads any group is never shown as a replica, although it also holds slots of other groups.
  *
- * While a group has no known leader, its first connected member is shown as master: any node answers for any key, so clients are served as
- * soon as there is a leader. Nodes without the role `coordinator` refuse clients and are not shown: another member replaces them, or any
+ * While a group has no known leader, its first connected member is shown as master: any node answers for any key, so clients are
+ * served as
+ * soon as there is a leader. Nodes without the role `coordinator` refuse clients and are not shown: another member replaces them,
+ * or any
  * coordinator if no member is one.
  *
- * A bucket whose keys live together is one group's: to its clients that group has all slots.
+ * A bucket whose keys live together belongs to one group, and its clients see that group as the owner of all slots.
  *
- * Clients expect node ids of 40 hex digits. These are the SHA-1 of Quoin's node id, so they are the same on every node and never change.
+ * Clients expect node ids of 40 hex digits. These are the SHA-1 of Quoin's node id, so they are the same on every node and never
+ * change.
  */
 import { createHash } from 'node:crypto';
 import { redisAddress, splitAddress } from '../../base/address.js';
@@ -45,12 +51,15 @@ export function clusterNodeId(nodeId: string): string {
   return id;
 }
 
-/** Does the node answer clients? */
+/** Returns whether the node serves clients. */
 export function coordinates(node: NodeDescription): boolean {
   return node.roles.includes('coordinator');
 }
 
-/** The nodes that serve clients for a group: its members, or else one of all coordinators, chosen by `turn`. */
+/**
+ * Returns the nodes that serve a group's clients: its members that are coordinators or, if there are none, all coordinators,
+ * rotated by `turn`.
+ */
 function coordinatorsFor(
   members: readonly NodeDescription[],
   map: ClusterMap,

@@ -23,11 +23,11 @@ export type CommandShape = Pick<
 export interface Subcommand {
   /** Lower case. */
   readonly name: string;
-  /** Number of words including both names; a negative number is a minimum. */
+  /** The number of arguments, including the command and subcommand names. A negative number is a minimum. */
   readonly arity: number;
   /** As in `CommandDefinition`. */
   readonly since: string;
-  /** Syntax of the words after the subcommand, for HELP. */
+  /** The syntax of the arguments after the subcommand, for HELP. */
   readonly usage?: string;
   readonly summary: string;
 }
@@ -61,21 +61,24 @@ export class CommandEntry {
   /** Set for a command of the store. */
   readonly data: CommandDefinition | undefined;
   readonly nameBytes: Buffer;
-  /** Bounds on the number of words after the name. */
+  /** The minimum and maximum number of arguments after the name. */
   readonly leastArgs: number;
   readonly mostArgs: number;
   readonly isWrite: boolean;
   /** The right that a user needs. Subcommands have their own. */
   readonly right: CommandRight;
   readonly hasSubcommands: boolean;
-  /** True: the command or one of its subcommands is an administrative change. */
+  /** Whether the command or one of its subcommands is an administrative change. */
   readonly mayBeAudited: boolean;
   readonly inTransaction: InTransaction;
   readonly subcommands: readonly Subcommand[];
   readonly checkSubcommand: CommandDefinition['checkSubcommand'];
-  /** True: it runs once the earlier writes of its connection are answered, since others learn of them by it. */
+  /**
+   * Whether the command waits until the earlier writes of its connection have completed, because other clients may learn of those
+   * writes through it.
+   */
   readonly followsWrites: boolean;
-  /** The arguments tell where the keys are. */
+  /** Whether the key positions depend on the arguments (`movablekeys` in Redis). */
   readonly movesKeys: boolean;
   readonly #keysOf: ((args: readonly Buffer[]) => KeyShape) | undefined;
   readonly allowedWhileStarting: boolean;
@@ -119,7 +122,7 @@ export class CommandEntry {
     this.allowedUnauthenticated = shape.flags.includes('no_auth');
   }
 
-  /** Where the keys are in these words after the name. */
+  /** Returns the key positions in `args`, the arguments after the name. */
   keysOf(args: readonly Buffer[]): KeyShape {
     return this.#keysOf === undefined ? this.shape : this.#keysOf(args);
   }

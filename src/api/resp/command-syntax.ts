@@ -24,7 +24,7 @@ type Kind =
 export interface CommandArgument {
   readonly name: string;
   readonly kind: Kind;
-  /** The word in front of it. */
+  /** The literal keyword that precedes the argument. */
   token?: string;
   optional?: boolean;
   multiple?: boolean;
@@ -122,7 +122,10 @@ export function parseSyntax(text: string): readonly CommandArgument[] {
   return new SyntaxReader(text).whole();
 }
 
-/** `usage` of a subcommand, in which names are in `<` and `>` and repeatable parts appear twice. */
+/**
+ * Converts the `usage` of a subcommand to a syntax line. In `usage`, names are enclosed in `<` and `>`, and repeatable parts
+ * appear twice.
+ */
 export function syntaxOfUsage(usage: string): string {
   return usage
     .replace(/(<.+>) \[\1 \.\.\.\]/g, '($1)...')
@@ -144,7 +147,7 @@ export function describeArguments(args: readonly CommandArgument[]): Reply {
     if (arg.token !== undefined) rows.push([bulk('token'), bulk(arg.token)]);
     const flags: string[] = [];
     if (arg.optional === true) flags.push('optional');
-    // Its token is repeated too.
+    // The token is repeated along with the argument.
     if (arg.multiple === true)
       flags.push(...(arg.token === undefined ? ['multiple'] : ['multiple', 'multiple_token']));
     if (flags.length > 0) rows.push([bulk('flags'), flags.map((flag) => new SimpleString(flag))]);

@@ -12,7 +12,7 @@ import type { ClientSession } from './session.js';
 /** Returned by a `run` that has submitted a request whose reply answers the command. */
 export const ANSWERED: unique symbol = Symbol('answered');
 
-/** A reply that comes later, while the next commands of the connection are carried out. */
+/** A deferred reply that does not block the connection's later commands. */
 export class PipelinedReply {
   readonly reply: Promise<Reply>;
   constructor(reply: Promise<Reply>) {
@@ -37,11 +37,11 @@ export interface ConnectionCommand extends CommandShape {
   readonly checkSubcommand?: CommandDefinition['checkSubcommand'];
   /** Returns whether EXEC runs this call before the commands of the store, instead of after them. */
   precedesTransaction?(args: readonly Buffer[]): boolean;
-  /** Where the keys are, for a command whose arguments tell it. */
+  /** Returns the key positions, for a command in which they depend on the arguments. */
   keysOf?(args: readonly Buffer[]): KeyShape;
   /**
-   * The command of the store that does the work. In a transaction it runs with the others; `sharedKey` is a key of these, if they
-   * have one.
+   * Translates the call to the store command that does the work. In a transaction it runs with the other commands; `sharedKey` is
+   * one of their keys, if they have any.
    */
   toStore?(
     client: ClientSession,
@@ -50,8 +50,8 @@ export interface ConnectionCommand extends CommandShape {
     server: ServerState,
   ): StoreCall | ErrorReply;
   /**
-   * Returns the reply, or a Promise of it: then nothing more of this connection is read until the Promise settles. `args`: the
-   * words after the name.
+   * Returns the reply, or a Promise of it, in which case the connection reads nothing more until the Promise settles. `args`
+   * holds the arguments after the name.
    */
   run(client: ClientSession, args: readonly Buffer[], server: ServerState): CommandOutcome;
 }

@@ -3,20 +3,20 @@
  *
  * The path of a SET, top to bottom in this file:
  *
- *   receive          the server's turn (`turn-loop.ts`) has read a chunk from the socket
+ *   receive          the server's loop (`turn-loop.ts`) has read a chunk from the socket
  *   #readRequests    the parser finds the next request in it
  *   #carryOut        the command table finds `SET`; arity, login and rights are checked
  *   #toStore         syntax and keys are checked
  *   submit           the request is appended to the unanswered ones and goes to `NodeServer.submit`
  *   completed        the node has replied
- *   flush            at the end of the turn all replies whose turn it is are written at once
+ *   flush            at the end of the loop iteration, all replies that are ready are written at once
  *
  * Invariants:
  * - replies are sent in the order of their requests, each in the protocol version that was in use when its request was read;
  * - reading stops while the unanswered requests, their bytes or the unsent replies are at their limit;
  * - after a command that replies by a Promise nothing is read until the Promise has settled;
  * - a command that can wait begins after the earlier writes, and later commands begin after it (`client-wait.ts`);
- * - in an eventual bucket a write waits for earlier reads of its keys, and so does all behind it (`unanswered-reads.ts`);
+ * - in an eventual bucket a write waits for earlier reads of its keys, and so does every command after it (`unanswered-reads.ts`);
  * - a message is published after the earlier writes, which its receivers may want to read.
  */
 
@@ -77,14 +77,14 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   /** As in `SpacedClient`. */
   activeIn = 0;
   readonly #replies = new ReplyQueue();
-  /** The last command replies by a Promise that has not settled. */
+  /** Whether the last command returned a Promise that has not settled yet. */
   #awaitsReply = false;
   /** The parser holds a command that waits for the end of CLIENT PAUSE. */
   #isPostponed = false;
   /** The parser holds a write that waits for earlier reads of its keys, or a command that waits for earlier writes. */
   #behindOthers: CommandEntry | undefined;
   #isReading = false;
-  /** A command or bytes that have arrived must wait. The socket is paused, unless a waiting command keeps the bytes. */
+  /** Whether input has arrived that cannot be processed yet. The socket is then paused, unless a blocked command buffers the input. */
   #isWaiting = false;
   #isPaused = false;
   #inputEnded = false;
@@ -128,7 +128,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   /** Called with the next bytes of the client. */
   receive(chunk: Buffer): void {
     this.#server.bytesRead += chunk.length;
-    // The last request has been read.
+    // A closing connection accepts no further requests.
     if (this.#closing) return;
     this.session.lastActiveMs = performance.now();
     if (this.session.wait === undefined) this.#parser.feed(chunk);
@@ -136,7 +136,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.#readRequests();
   }
 
-  /** True: the last command must have its reply before the next one is read. */
+  /** Whether the last command must complete before the next one is read. */
   get #isHeldUp(): boolean {
     return this.#awaitsReply || this.session.wait !== undefined;
   }
@@ -165,7 +165,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     if (this.#inputEnded) this.#endWhenDone();
   }
 
-  /** Reads the next request and carries it out; false: more bytes are needed. */
+  /** Parses and runs the next request. Returns false if more bytes are needed. */
   #readNext(): boolean {
     const parser = this.#parser;
     parser.isTrusted = this.session.authenticated;
@@ -254,9 +254,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       session.lastWrittenKey = firstKeyIn(definition, args) ?? session.lastWrittenKey;
     }
     if (definition.scope === 'all-groups') {
-      // One at a time: a flush of eventual buckets goes another way than later commands, and several KEYS at once would delay all clients.
+      // Run these one at a time: a flush of eventual buckets takes a different path than later commands, and several concurrent
+      // KEYS would delay all clients.
       this.#answerLater(entry, args, this.request(definition, args, session.readConsistency));
-      // All keys are gone.
+      // A flush removes all keys, so invalidate the client's whole cache.
       if (definition.isWrite) session.tracking?.forget(undefined);
       return;
     }
@@ -331,11 +332,11 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     if (pending.reply instanceof ErrorReply && pending.numberedBucket !== undefined)
       pending.reply = addDatabaseHint(pending.reply, pending.numberedBucket);
     const isFirst = this.#replies.hold(pending);
-    // `flush` also continues with a command that waits for others.
+    // `flush` also resumes a command that is waiting for earlier ones.
     if ((isFirst || this.#behindOthers !== undefined) && !this.dirty) this.#loop.willFlush(this);
   }
 
-  /** Writes the replies whose turn it is. Called once in each turn, with the writer that all connections share. */
+  /** Writes the replies that are ready, in order. Called once per loop iteration, with the writer that all connections share. */
   flush(writer: ReplyWriter, nowMs: number): void {
     this.dirty = false;
     if (this.#closed) return;
@@ -347,7 +348,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     if (last?.closes === true) {
       this.#finish();
     } else if (this.#replies.ready) {
-      // The rest is written after `drain` if the socket is full, else in the next turn.
+      // The rest is written after `drain` if the socket is full, otherwise in the next loop iteration.
       if (socket.writableLength < LIMITS.maxConnectionOutputBytes) this.#loop.willFlush(this);
     } else if (this.#isWaiting && !this.#awaitsReply) {
       this.#readRequests();
@@ -356,7 +357,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     }
   }
 
-  /** Must the command in the parser wait for the end of CLIENT PAUSE? Then `unpause` will be called. */
+  /** Returns whether the parsed command must wait for the end of CLIENT PAUSE. If so, `unpause` is called later. */
   #mustPause(): boolean {
     const { pause, table } = this.#server;
     if (!pause.active) return false;
@@ -366,7 +367,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     return true;
   }
 
-  /** Carries out the command that the parser holds; false: it must still wait. */
+  /** Runs the command that the parser holds. Returns false if it must still wait. */
   #carryOutPostponed(): boolean {
     if (this.#mustPause()) return false;
     const entry = this.#behindOthers;
@@ -414,7 +415,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     const pending = new PendingReply(this, entry, args, this.#turnStartedAtMs, 0, false);
     pending.closes = closes;
     if (closes) this.#closing = true;
-    // Redis sends them in spite of CLIENT REPLY OFF.
+    // Like Redis, send push messages even after CLIENT REPLY OFF.
     if (reply instanceof PushReply) pending.silent = false;
     pending.done = true;
     pending.reply = reply;
@@ -422,7 +423,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.#hold(pending);
   }
 
-  /** `isAwaited`: nothing more is read until the reply is there. */
+  /** Replies once `outcome` settles. With `isAwaited`, no further request is read until then. */
   #answerLater(
     entry: CommandEntry,
     args: readonly Buffer[],
@@ -442,7 +443,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     const finish = (reply: Reply): void => {
       if (isAwaited) {
         this.#awaitsReply = false;
-        // HELLO may have changed the version.
+        // HELLO may have changed the protocol version.
         pending.protocol = this.session.protocol;
       }
       pending.complete(reply);
@@ -455,7 +456,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     if (!this.#closing) this.#answerNow(undefined, NO_ARGS, message, false);
   }
 
-  /** Replies with an error, after which the EXEC of a transaction is refused too. */
+  /** Replies with an error, and marks any open transaction as failed so that its EXEC is rejected too. */
   #reject(entry: CommandEntry | undefined, args: readonly Buffer[], error: ErrorReply): void {
     const { session } = this;
     session.transaction?.fail();
@@ -468,7 +469,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
         reply = transactionDiscarded(error);
       } else if (entry.name === 'select') session.noteFailedSelect(args[0], error);
     }
-    // Without the command, since a refused call does not count in its statistics.
+    // Omit the entry, because a rejected call does not count in the command's call statistics.
     this.#answerNow(undefined, args, reply, this.#closing);
   }
 
@@ -480,7 +481,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   /** The client has ended its side. Its requests are still answered. */
   #onEnd(): void {
     this.#loop.readArrived();
-    // Not when this side has ended first: the client's system answers that by itself.
+    // Release locks only if the client closed first. If the node closed first, the client's FIN is just an automatic response.
     if (!this.#closing) this.session.heldLocks?.giveBack();
     this.#inputEnded = true;
     this.session.wait?.inputEnded();

@@ -14,7 +14,7 @@ export interface RunnableSubcommand extends Subcommand {
   readonly answersLater?: boolean;
   /** As in `ConnectionCommand`. */
   readonly precedesTransaction?: boolean;
-  /** `args`: the words after the subcommand. */
+  /** `args` holds the arguments after the subcommand. */
   run(client: ClientSession, args: readonly Buffer[], server: ServerState): CommandOutcome;
 }
 
@@ -44,7 +44,7 @@ function helpLines(options: ContainerOptions): Reply {
 export function container(options: ContainerOptions): ConnectionCommand {
   const { name, bare } = options;
   const byName = new Map(options.subcommands.map((one) => [one.name, one]));
-  /** The subcommand, or an error; undefined: the words ask for HELP, or there are none. */
+  /** Returns the subcommand or an error. Returns undefined for HELP, and when there are no arguments. */
   const find = (args: readonly Buffer[]): RunnableSubcommand | ErrorReply | undefined => {
     const word = args[0];
     if (word === undefined) return bare === undefined ? wrongArity(name) : undefined;

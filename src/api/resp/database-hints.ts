@@ -1,6 +1,6 @@
 /**
- * Helps applications that expect Redis's databases 0 to 15 in a cluster that was not made with them. There a number selects a bucket
- * of another kind, or none, and some clients (ioredis) ignore the error and go on in database 0.
+ * Helps applications that expect Redis's databases 0 to 15 in a cluster that was created without them. In such a cluster a number
+ * selects a different kind of bucket, or none, and some clients (ioredis) ignore the error and continue in database 0.
  */
 import { isNumberedDatabase, REDIS_DATABASES } from '../../base/databases.js';
 import type { Logger } from '../../base/logger.js';
@@ -31,7 +31,7 @@ export function describeMissingDatabase(index: number, buckets: readonly BucketD
   return invalidArgument(`DB index is out of range${hint}`);
 }
 
-/** Adds the remedy to an error that a database of Redis would not give, in a bucket that was selected by its number. */
+/** Appends the hint to errors that a Redis database would not return, for a bucket that was selected by number. */
 export function addDatabaseHint(error: ErrorReply, bucket: BucketDescription): ErrorReply {
   const { code, text } = error;
   if (!isRedisDatabase(bucket.id) || isNumberedDatabase(bucket)) return error;

@@ -54,7 +54,7 @@ export class ExecutionPlan implements ReplyTransform {
   readonly #server: ServerState;
   readonly #queued: readonly QueuedCall[];
   readonly #messages: ScriptMessages;
-  /** Undefined: a command of the store. */
+  /** One step for each queued command. Undefined marks a command whose reply comes from the store. */
   readonly #steps: readonly (QueuedCall | ErrorReply | Promise<Reply> | undefined)[];
 
   constructor(

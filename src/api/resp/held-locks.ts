@@ -1,12 +1,13 @@
 /**
- * Locks that are given back as soon as the process behind a connection has ended, without waiting for their leases.
+ * Releases locks as soon as the process behind a connection exits, without waiting for their leases to expire.
  *
- * When a process ends, however it ends, its system closes its connections. But a connection can break while both ends live, and then the holder would
- * go on beside the next one. So only the orderly end of the client's side counts (FIN), which the client's own system alone sends: `quoin/client`
- * ends this connection only when it holds none of the locks any more. A reset, a time-out or an end that this node began says nothing.
+ * However a process ends, its kernel closes its connections. But a connection can also break while both ends are alive, and
+ * releasing then would let the old holder run alongside the next one. So only an orderly close by the client (FIN) counts, which
+ * only the client's own kernel sends: `quoin/client` closes this connection only when it no longer holds any of the locks. A
+ * reset, a timeout or a close that this node began proves nothing.
  *
- * What ends connections of its own accord is a proxy. So the client says which address its end has: where the node sees another one, something stands
- * between them, and the locks are given back when their leases end.
+ * A proxy, however, may close connections on its own. So the client reports the address of its end. If the node sees a different
+ * one, there is an intermediary, and the locks are released only when their leases expire.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { NodeServer } from '../../server/types.js';
@@ -30,13 +31,13 @@ export class HeldLocks {
   readonly #isDirect: boolean;
   readonly #locks = new Map<string, HeldLock>();
 
-  /** `clientAddress`: as the client knows it, `seenAddress` as this node does. */
+  /** `clientAddress` is the client's address as the client reports it, and `seenAddress` as this node sees it. */
   constructor(node: NodeServer, clientAddress: string, seenAddress: string) {
     this.#queue = new LockQueue(node);
     this.#isDirect = isSameAddress(clientAddress, seenAddress);
   }
 
-  /** False: the end of this client's process cannot be noticed, or it holds too many. */
+  /** Registers a lock. Returns false if the exit of the client's process cannot be detected, or the connection holds too many locks. */
   hold(lock: HeldLock): boolean {
     if (!this.#isDirect || this.#locks.size >= LIMITS.maxLocksOfConnection) return false;
     this.#locks.set(nameOf(lock), lock);
@@ -47,9 +48,9 @@ export class HeldLocks {
     this.#locks.delete(nameOf(lock));
   }
 
-  /** The process has ended. */
+  /** Releases all locks. Called when the client's process has ended. */
   giveBack(): void {
-    // Where that fails the lease ends by itself.
+    // If a release fails, the lease expires by itself.
     for (const { bucket, name, token } of this.#locks.values())
       this.#queue.leave(bucket, name, token).catch(() => undefined);
     this.#locks.clear();

@@ -28,7 +28,7 @@ function hexDigit(byte: number | undefined): number {
   return lower >= 0x61 && lower <= 0x66 ? lower - 0x57 : -1;
 }
 
-/** The words of a line; undefined when its quotes do not balance. The words are copies. */
+/** Splits a line into arguments, which are copies. Returns undefined if its quotes are unbalanced. */
 export function splitInline(line: Buffer): Buffer[] | undefined {
   const words: Buffer[] = [];
   // One buffer of the line's length serves all words.

@@ -1,6 +1,6 @@
 /**
  * Bounds the memory that incomplete requests use on all connections of a server. Each connection is bounded by the limits on
- * requests, but ten thousand connections could each announce a large value. Words below `SMALL_BYTES` are not
+ * requests, but ten thousand connections could each announce a large value. Arguments below `SMALL_BYTES` are not
  * counted: they are bounded by the number of connections alone.
  */
 
@@ -18,7 +18,7 @@ export class InputBudget {
     return this.#usedBytes;
   }
 
-  /** False: the budget has not enough left. */
+  /** Reserves memory. Returns false if not enough of the budget is left. */
   reserve(sizeBytes: number): boolean {
     if (this.#usedBytes + sizeBytes > this.#limitBytes) return false;
     this.#usedBytes += sizeBytes;

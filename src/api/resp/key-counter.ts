@@ -15,7 +15,7 @@ import { ErrorReply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 
 const COUNT_TIMEOUT_MS = 500;
-/** A plain INFO reuses a count of this age, unless a write has gone through this node since. */
+/** A plain INFO reuses a count up to this age, unless a write has gone through this node since. */
 const MAX_AGE_MS = 1000;
 /** Counts for plain INFO take at most this share of the time, after a burst. */
 const MAX_TIME_SHARE = 0.1;

@@ -6,12 +6,12 @@ import type { Logger } from '../../base/logger.js';
 import type { ErrorReply } from '../../store/reply.js';
 import { notSupported, unknownCommand } from './messages.js';
 
-/** Names that are kept. The rest is probably no command at all. */
+/** The maximum number of names that are remembered. Any further ones are probably not commands at all. */
 const MAX_NAMES = 100;
 const MAX_NAME_BYTES = 40;
 const NAME = /^[a-z][a-z0-9._-]*$/;
 
-/** The errors of commands that users of several databases expect. */
+/** Specific errors for commands that users of multiple Redis databases expect. */
 const EXPLANATIONS: ReadonlyMap<string, ErrorReply> = new Map([
   [
     'move',

@@ -19,17 +19,17 @@ import type { ClientSession } from './session.js';
 const CLUSTER_NAME = /^cluster(:|$)/;
 const OF_CLUSTER_TOOLS: ReadonlySet<string> = new Set(['auth', 'hello', 'info', 'cluster']);
 
-/** Is this a command that tools send before they examine a cluster node by node? */
+/** Returns whether cluster tools send this command before they inspect a cluster node by node. */
 export function isOfClusterTools(commandName: string): boolean {
   return OF_CLUSTER_TOOLS.has(commandName);
 }
 
-/** Does its name say that it is a cluster client? */
+/** Returns whether the client's name marks it as a cluster client. */
 export function isClusterClient({ name }: ClientSession): boolean {
   return CLUSTER_NAME.test(name);
 }
 
-/** The groups whose keys a command over many keys sees; undefined: all. */
+/** Returns the groups whose keys a keyspace-wide command sees, or undefined for all groups. */
 export function groupsSeenBy(
   client: ClientSession,
   definition: CommandDefinition,

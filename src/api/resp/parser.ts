@@ -1,15 +1,17 @@
 /**
  * Incremental parser of requests: arrays of bulk strings, and inline commands.
  *
- * It reads without copying where it can. A word within one chunk of the socket is a view of that chunk. A word that spans chunks is
- * assembled in one buffer, which a long word gets only when its first mebibyte has arrived, so that an announcement alone takes no memory.
- * The name of the command is not made a Buffer: the command table looks it up in the chunk.
+ * It reads without copying where it can. An argument within one socket chunk is a view of that chunk. An argument that spans
+ * chunks is assembled in one buffer. A long argument gets its full-size buffer only after its first mebibyte has arrived, so that
+ * a length header alone takes no memory. The name of the command is not made a Buffer: the command table looks it up in the
+ * chunk.
  *
  * Invariants:
  * - the caller calls `next` until it returns `INCOMPLETE` before it feeds the next chunk; unread bytes are never lost;
  * - after `MALFORMED` the position in the stream is unknown: the connection must be closed, as in Redis;
  * - after `REFUSED` the whole request has been skipped, and the next one can be read;
- * - the memory of an incomplete request is bounded by `maxRequestBytes` and one line of `MAX_LINE_BYTES`; the budget bounds it over all
+ * - the memory of an incomplete request is bounded by `maxRequestBytes` and one line of `MAX_LINE_BYTES`; the budget bounds it
+ *   over all
  *   connections.
  */
 import { LIMITS } from '../../base/limits.js';
@@ -38,7 +40,7 @@ export interface ParserLimits {
 export const MAX_BULK_BYTES = 512 * 1024 * 1024;
 /** Longest line: an inline request, or the length in front of a bulk string. */
 export const MAX_LINE_BYTES = 64 * 1024;
-/** First size of the buffer for a word that spans chunks. */
+/** The initial buffer size for an argument that spans chunks. */
 const FIRST_ASSEMBLY_BYTES = 1024 * 1024;
 
 const CR = 0x0d;
@@ -70,16 +72,16 @@ export class RequestParser {
   #skipBytes = 0;
   /** True while a request is incomplete. */
   #inRequest = false;
-  /** Words of the current request that are still missing. */
+  /** The number of arguments of the current request that are still to be read. */
   #wordsLeft = 0;
-  /** True until the first word (the name) has been read. */
+  /** True until the command name has been read. */
   #nameComes = false;
   /** Length of the current bulk string; -1 before its header. */
   #bulkLength = -1;
-  /** A word that spans chunks, and its number of bytes so far. */
+  /** The buffer for an argument that spans chunks; `#assembledBytes` counts the bytes received so far. */
   #assembly: Buffer | undefined;
   #assembledBytes = 0;
-  /** Its share of the budget, which doubles as its bytes arrive. */
+  /** The budget reserved for `#assembly`, which doubles as bytes arrive. */
   #assemblyBudgetBytes = 0;
   #refusal: ErrorReply | undefined;
 
@@ -87,13 +89,13 @@ export class RequestParser {
   nameBytes: Buffer = EMPTY;
   nameStart = 0;
   nameEnd = 0;
-  /** The words after the name; a new array for each command. */
+  /** The arguments after the name. Each command gets a new array. */
   args: Buffer[] = [];
-  /** Bytes of all words of the current command. */
+  /** The total size of the current command's name and arguments. */
   requestBytes = 0;
   /** The error of the last `next` that returned `REFUSED` or `MALFORMED`. */
   error: ErrorReply | undefined;
-  /** False: the client has not logged in, and may send only as much as a login needs. */
+  /** False until the client has logged in. Until then it may send only as much as a login needs. */
   isTrusted = true;
 
   constructor(limits: ParserLimits = LIMITS, budget?: InputBudget) {
@@ -166,7 +168,7 @@ export class RequestParser {
     return this.#inRequest || this.#position < this.#end;
   }
 
-  /** Reads words until the request is complete or the bytes end. */
+  /** Reads arguments until the request is complete or the input runs out. */
   #readWords(): ParseOutcome {
     while (this.#wordsLeft > 0) {
       if (this.#skipBytes > 0) {
@@ -204,7 +206,7 @@ export class RequestParser {
     return COMMAND;
   }
 
-  /** Reads one bulk string; false: more bytes are needed. */
+  /** Reads one bulk string. Returns false if more bytes are needed. */
   #readBody(): boolean {
     const length = this.#bulkLength;
     const available = this.#end - this.#position;
@@ -255,14 +257,14 @@ export class RequestParser {
     return true;
   }
 
-  /** Returns the request's share of the budget. */
+  /** Releases the request's share of the budget. */
   release(): void {
     if (this.#reservedBytes === 0) return;
     this.#budget?.release(this.#reservedBytes);
     this.#reservedBytes = 0;
   }
 
-  /** The budget is used up: refuses the request and skips the rest of the word. */
+  /** Rejects the request because the budget is exhausted, and skips the rest of the argument. */
   #giveUpWord(restBytes: number): boolean {
     this.#refusal = ErrorReply.of('OVERLOADED', 'too many large requests are being read');
     this.#letGo();
@@ -306,7 +308,7 @@ export class RequestParser {
     }
   }
 
-  /** All words have been read or skipped. */
+  /** Completes a request whose arguments have all been read or skipped. */
   #finish(): ParseOutcome {
     this.release();
     const refusal = this.#refusal;
@@ -316,7 +318,7 @@ export class RequestParser {
     return REFUSED;
   }
 
-  /** Drops the words of this request; the rest is skipped. */
+  /** Rejects an oversized request: drops the arguments read so far, and skips the rest. */
   #refuse(length: number): void {
     if (this.#refusal !== undefined) return;
     const { maxValueBytes, maxRequestBytes } = this.#limits;
@@ -330,7 +332,10 @@ export class RequestParser {
     this.#letGo();
   }
 
-  /** Reads `<type byte><decimal>\r\n` and moves behind it. */
+  /**
+   * Reads `<type byte><decimal>\r
+   * ` and advances past it.
+   */
   #readNumber(): number {
     const chunk = this.#chunk;
     const end = this.#end;
@@ -366,7 +371,7 @@ export class RequestParser {
     return NUMBER_NEGATIVE;
   }
 
-  /** Reads one line of words. */
+  /** Reads one inline command. */
   #readInline(): ParseOutcome | typeof EMPTY_LINE {
     const start = this.#position;
     const lineEnd = this.#chunk.indexOf(LF, start);

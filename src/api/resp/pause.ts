@@ -7,7 +7,7 @@ export interface Postponed {
 }
 
 export class CommandPause {
-  /** Called when the pause ends. */
+  /** The connections to resume when the pause ends. */
   readonly postponed = new Set<Postponed>();
   #untilMs = 0;
   #writesOnly = false;
@@ -38,7 +38,7 @@ export class CommandPause {
     clearTimeout(this.#timer);
   }
 
-  /** Must this command wait? CLIENT never waits, so that it can end the pause. */
+  /** Returns whether this command must wait. CLIENT never waits, so that it can end the pause. */
   blocks(entry: CommandEntry | undefined): boolean {
     if (!this.active || entry === undefined || entry.name === 'client') return false;
     return !this.#writesOnly || entry.isWrite || entry.name === 'exec';

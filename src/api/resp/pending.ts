@@ -31,7 +31,7 @@ export class PendingReply implements Completion {
   readonly owner: ReplyOwner;
   /** Undefined: the request is not a known command. */
   readonly entry: CommandEntry | undefined;
-  /** The words after the name. */
+  /** The arguments after the command name. */
   readonly args: readonly Buffer[];
   /** The arguments as the client sent them, for the slow log. A script or a transaction reaches the store in an encoded form. */
   sentArgs: readonly Buffer[];
@@ -44,9 +44,9 @@ export class PendingReply implements Completion {
   done = false;
   reply: Reply = null;
   protocol: ProtocolVersion;
-  /** True: the client wants no reply (CLIENT REPLY). */
+  /** Whether the reply is suppressed (CLIENT REPLY). */
   silent: boolean;
-  /** True: the connection ends after this reply. */
+  /** Whether the connection closes after this reply. */
   closes = false;
 
   constructor(
@@ -88,7 +88,7 @@ export class StoreRequest extends PendingReply implements Request {
   readonly session: SessionStamp | undefined;
   readonly quorum: QuorumChoice | undefined;
   readonly groups: ReadonlySet<number> | undefined;
-  /** True: its keys are in the connection's list of unanswered reads (`unanswered-reads.ts`). */
+  /** Whether its keys are in the connection's list of unanswered reads (`unanswered-reads.ts`). */
   isListed = false;
   readonly #transform: ReplyTransform | undefined;
 

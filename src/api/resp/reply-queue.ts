@@ -74,17 +74,17 @@ export class ReplyQueue {
     return this.#heldBytes;
   }
 
-  /** True: no request waits for the store. */
+  /** Whether no request is waiting for the store. */
   get idle(): boolean {
     return this.#waiting === 0;
   }
 
-  /** True: the first request has its reply. */
+  /** Whether the oldest request has its reply. */
   get ready(): boolean {
     return this.#head?.done === true;
   }
 
-  /** May another request be read? `unsentBytes`: bytes that the socket has not sent. */
+  /** Returns whether another request may be read. `unsentBytes` is the size of the socket's write buffer. */
   hasRoom(unsentBytes: number): boolean {
     if (this.#length === 0) return unsentBytes < LIMITS.maxConnectionOutputBytes;
     return (
@@ -111,7 +111,10 @@ export class ReplyQueue {
     if (request.isListed) this.#reads?.remove(request);
   }
 
-  /** Could an earlier unanswered read of an eventual bucket return this write? `writes`: the number of writes that wait for the store. */
+  /**
+   * Returns whether an earlier unanswered read of an eventual bucket could observe this write. `writes` is the number of writes
+   * that are waiting for the store.
+   */
   isReadBefore(definition: CommandDefinition, args: readonly Buffer[], writes: number): boolean {
     if (this.#waiting === writes) return false;
     // Considers each request once, whatever the number of writes.
@@ -126,7 +129,7 @@ export class ReplyQueue {
     return this.#reads?.wouldSee(definition, args) === true;
   }
 
-  /** Takes a reply; true: it is the first one, so it can be written. */
+  /** Accounts for a completed reply. Returns whether it is first in the queue, and so can be written. */
   hold(pending: PendingReply): boolean {
     let size = replyBytes(pending.reply);
     const isTooMuch = this.#heldBytes + size > LIMITS.maxConnectionHeldBytes && this.#heldBytes > 0;

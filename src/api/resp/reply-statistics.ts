@@ -45,7 +45,7 @@ export class ReplyStatistics {
   hits = 0;
   misses = 0;
   errorCount = 0;
-  /** By the first word of the error. */
+  /** Error counts, keyed by the first word of the error. */
   readonly errors = new Map<string, number>();
 
   /** Counts a reply that is not an error. */

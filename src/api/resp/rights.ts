@@ -36,7 +36,7 @@ function bucketFor(entry: CommandEntry, right: CommandRight, client: ClientSessi
   return usesKeys ? client.bucket.name : undefined;
 }
 
-/** Why the user must not run this command; undefined: it may. */
+/** Returns why the user may not run this command, or undefined if it is allowed. */
 export function denialOf(
   rights: ClientSession['account']['rights'],
   client: ClientSession,
@@ -110,7 +110,7 @@ export function refusalOfQueued(
   return refusal;
 }
 
-/** Words of `ACL SETUSER` that are passwords or their hashes. */
+/** Matches arguments of `ACL SETUSER` that are passwords or their hashes. */
 const SECRET = /^[><#!]/;
 /** Redis's settings that are passwords. Quoin lacks them, but clients may still send a password. */
 const SECRET_SETTING = /^(requirepass|masterauth)$/i;

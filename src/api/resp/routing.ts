@@ -25,7 +25,7 @@ export function keyTooLarge(size: number, limit: number): ErrorReply {
   return ErrorReply.of('KEY_TOO_LARGE', `key of ${size} bytes is over the limit of ${limit}`);
 }
 
-/** The error for a command that this node must not carry out; undefined: it may. */
+/** Returns an error if a key is too large or the client must be redirected, otherwise undefined. */
 export function refusalOfKeys(
   client: ClientSession,
   entry: CommandEntry,
@@ -91,7 +91,7 @@ function redirectToReplica(
     : new ErrorReply('NOT_LEADER', `MOVED ${slot} ${redisAddress(nearest.resp)}`);
 }
 
-/** A redirection to the right node; undefined: this node is right. */
+/** Returns a redirection to the node that should serve the key, or undefined if this node should. */
 function betterNodeFor(
   client: ClientSession,
   key: Buffer,

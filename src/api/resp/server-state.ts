@@ -1,6 +1,7 @@
 /**
- * The state that all clients of one Redis-protocol server share and that commands use: the node, the command table, settings, the slow log
- * and statistics. Sockets and turns are in `server.ts` and `turn-loop.ts`.
+ * The state that all clients of one Redis-protocol server share and that commands use: the node, the command table, settings, the
+ * slow log
+ * and statistics. Sockets and the I/O loop are in `server.ts` and `turn-loop.ts`.
  */
 import { LIMITS } from '../../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../../base/logger.js';
@@ -29,7 +30,7 @@ import { Settings } from './settings.js';
 import { SlowLog } from './slowlog.js';
 import { Tracking } from './tracking/tracking.js';
 
-/** When all requests are slow, more entries from one turn say nothing new and take time. */
+/** Caps the slow log entries per loop iteration. When all requests are slow, more entries add nothing and cost time. */
 const MAX_SLOW_PER_TURN = 4;
 
 export interface RespLimits {
@@ -38,7 +39,7 @@ export interface RespLimits {
   readonly maxRequestBytes: number;
   readonly maxArguments: number;
   readonly maxConnections: number;
-  /** Connections without a request for this long are closed; absent or 0: never. */
+  /** Connections without a request for this long are closed. Absent or 0 disables the timeout. */
   readonly idleTimeoutMs?: number;
 }
 
@@ -85,7 +86,7 @@ export class ServerState {
   replies = new ReplyStatistics();
   /** The node's counts of removed keys at the last CONFIG RESETSTAT. */
   #removalsAtReset = { expiredKeys: 0, evictedKeys: 0 };
-  /** The last turn with slow requests, and how many of them were recorded. */
+  /** The time of the last loop iteration with slow requests, and how many of them were recorded. */
   #slowTurnMs = 0;
   #slowNoted = 0;
 
@@ -132,7 +133,7 @@ export class ServerState {
     return this.node.bucketById(0) ?? this.node.map()?.buckets[0];
   }
 
-  /** Counts a reply when it is written. `nowMs`: the same for all replies of a turn. */
+  /** Records a reply in the statistics when it is written. `nowMs` is the same for all replies of a loop iteration. */
   account(pending: PendingReply, nowMs: number): void {
     const { entry, reply } = pending;
     const failed = reply instanceof ErrorReply;

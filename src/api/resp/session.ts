@@ -60,30 +60,30 @@ export interface ClientLink {
   keepUntilEnd(): void;
 }
 
-/** Earlier choices of w of a client (`commands/promised-copies.ts`). */
+/** A summary of the write quorums that a client used earlier (`commands/promised-copies.ts`). */
 export interface FormerChoices {
   readonly least: number;
-  /** True: for some time the client had no choice of its own, and the bucket's w applied. */
+  /** Whether the client at some point had no w of its own, so that the bucket's w applied. */
   readonly own: boolean;
 }
 
 /** CLIENT REPLY: `skip-next` is set by SKIP itself, `skipping` holds for the command after it. */
 export type ReplyMode = 'on' | 'off' | 'skip-next' | 'skipping';
 
-/** A command of a client that waits, such as BLPOP (`client-wait.ts`). */
+/** A client's blocking command, such as BLPOP (`client-wait.ts`). */
 export interface WaitingCommand {
   readonly isBlocked: boolean;
-  /** May more bytes of later commands be held? */
+  /** Whether more bytes of later commands may be buffered. */
   readonly hasRoom: boolean;
   /** Keeps bytes of later commands. */
   hold(chunk: Buffer): void;
-  /** CLIENT UNBLOCK. False: the command does not wait. */
+  /** Implements CLIENT UNBLOCK. Returns false if the command is not waiting. */
   unblock(isError: boolean): boolean;
   /** The client has ended its side. It may still read the reply of a command that need not wait. */
   inputEnded(): void;
   /** Fails the command if its user may no longer run it. */
   checkRights(access: AccessControl): void;
-  /** The connection ends. */
+  /** Ends the wait because the connection is closing. */
   end(): void;
 }
 
@@ -104,7 +104,7 @@ export class ClientSession {
   /** The argument of the last SELECT if it has failed, until the client writes. */
   failedSelect: string | undefined = undefined;
   readConsistency: ReadConsistency = 'linearizable';
-  /** Its r and w for eventual buckets (CLIENT QUORUM); undefined: those of each bucket. */
+  /** The client's r and w for eventual buckets (CLIENT QUORUM), or undefined to use each bucket's own. */
   quorum: QuorumChoice | undefined = undefined;
   replyMode: ReplyMode = 'on';
   /** Error replies end with their code (CLIENT ERRORS). */
@@ -121,24 +121,24 @@ export class ClientSession {
   readonly watched = new WatchList();
   /** Undefined: the client has never subscribed to anything. */
   subscriptions: ClientSubscriptions | undefined = undefined;
-  /** Undefined: no command of the client waits. */
+  /** The client's blocking command, if there is one. */
   wait: WaitingCommand | undefined = undefined;
   /** Undefined: the client has never held a lock. */
   heldLocks: HeldLocks | undefined = undefined;
-  /** Undefined: the client keeps no keys in its own memory. */
+  /** The state of client-side caching (CLIENT TRACKING), or undefined while it is off. */
   tracking: ClientTracking | undefined = undefined;
 
   // History of the client.
   lastActiveMs = performance.now();
   lastCommand: CommandEntry | undefined = undefined;
   commandsProcessed = 0;
-  /** How many of them tools send that examine a cluster node by node. */
+  /** How many of the processed commands are ones that cluster tools send before they inspect each node. */
   clusterToolCommands = 0;
-  /** True: it asked for the cluster's nodes first, and now examines each of them (`node-share.ts`). */
+  /** Whether the client behaves like a cluster tool: it listed the nodes first, and now inspects each of them (`node-share.ts`). */
   looksNodeByNode = false;
   /** The last written key, for WAIT. */
   lastWrittenKey: Buffer | undefined = undefined;
-  /** Its earlier choices for eventual buckets, for WAIT. */
+  /** The write quorums that the client used earlier in eventual buckets, for WAIT. */
   formerChoices: FormerChoices | undefined = undefined;
 
   /** `account`: the default user. */
@@ -164,12 +164,12 @@ export class ClientSession {
     return this.subscriptions?.isEmpty === false;
   }
 
-  /** True: it is a subscriber whose protocol does not tell messages from replies. */
+  /** Whether the client is a RESP2 subscriber, which cannot distinguish messages from replies. */
   get awaitsMessagesOnly(): boolean {
     return this.subscriptions !== undefined && this.protocol === 2 && !this.subscriptions.isEmpty;
   }
 
-  /** True: the client wants no reply to the current command. */
+  /** Whether the reply to the current command is suppressed. */
   get silent(): boolean {
     return this.replyMode !== 'on';
   }

@@ -1,8 +1,9 @@
 /**
- * The settings of CONFIG GET and CONFIG SET: the server's own, and settings of Redis that clients and tools read, with the values that describe Quoin
+ * The settings of CONFIG GET and CONFIG SET: the server's own, and settings of Redis that clients and tools read, with the values
+ * that describe Quoin
  * (`appendonly yes`: every acknowledged write is in a synced log). Settings of
  * the node itself come from its configuration file and are read-only here. Changes apply to this node until it stops;
- * `notify-keyspace-events` is that of the whole cluster.
+ * `notify-keyspace-events` applies to the whole cluster.
  */
 import { splitAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
@@ -33,7 +34,7 @@ interface SettingsOwner {
 
 interface Setting {
   readonly get: () => string;
-  /** False: the value is not acceptable. Absent: it cannot be changed while the node runs. */
+  /** Sets the value, and returns false if it is invalid. Absent if the setting cannot be changed while the node runs. */
   readonly set?: (value: string) => boolean;
   /** The acceptable values, for the error: `argument must be ...`. */
   readonly accepted?: string;
@@ -58,7 +59,7 @@ function constant(value: string): Setting {
   };
 }
 
-/** A setting of Redis for the layout of its memory, of which clients see nothing. It keeps the value that it is given. */
+/** A Redis setting that tunes memory layout, which clients cannot observe. It stores the given value and has no effect. */
 function withoutEffect(value: string, form: RegExp, accepted: string): Setting {
   let present = value;
   return {
@@ -71,7 +72,7 @@ function withoutEffect(value: string, form: RegExp, accepted: string): Setting {
   };
 }
 
-/** Redis's words for when a log is synced. */
+/** Maps `storage.sync` to Redis's `appendfsync` values. */
 const APPEND_FSYNC = { always: 'always', interval: 'everysec', never: 'no' } as const;
 
 export class Settings {
@@ -83,7 +84,7 @@ export class Settings {
   leastSlowMs = 10;
   #encodingLimits: EncodingLimits = DEFAULT_LIMITS;
   readonly #settings = new Map<string, Setting>();
-  /** Set while other nodes are told of a change. */
+  /** Set while a change is being propagated to the other nodes. */
   #telling: Promise<void> | undefined;
 
   constructor(server: SettingsOwner) {
@@ -192,7 +193,7 @@ export class Settings {
           const choice = EventChoice.parse(letters);
           if (choice === undefined) return false;
           this.#telling = server.node.channels.chooseEvents(choice.text);
-          // A change that is undone has no client that waits for it.
+          // No client awaits a change that is rolled back, so its rejection must be handled here.
           this.#telling.catch(() => undefined);
           return true;
         },
@@ -210,7 +211,7 @@ export class Settings {
     }
   }
 
-  /** The arguments with which the store gets a command. */
+  /** Returns the arguments to send to the store, with the encoding limits added if they differ from the defaults. */
   argumentsFor({ withLimits }: CommandDefinition, args: readonly Buffer[]): readonly Buffer[] {
     const limits = this.#encodingLimits;
     return withLimits === undefined || limits === DEFAULT_LIMITS ? args : withLimits(args, limits);
@@ -223,7 +224,7 @@ export class Settings {
     return found;
   }
 
-  /** Changes all these settings, or none if one is refused. Resolves when other nodes know what concerns them. */
+  /** Changes all these settings, or none if one is rejected. Resolves when cluster-wide settings have reached the other nodes. */
   write(changes: readonly (readonly [string, string])[]): Reply | Promise<Reply> {
     const undo: (() => void)[] = [];
     const refuse = (message: string): ErrorReply => {

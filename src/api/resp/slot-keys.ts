@@ -1,8 +1,9 @@
 /**
- * Lists the keys of one slot through the internal command `quoin.list`. A slot is a range of tokens, and a cursor is a token divided by
- * four, so the list can start and end with the slot. Its size is bounded like that of a request.
+ * Lists the keys of one slot through the internal command `quoin.list`. A slot is a range of key hashes (tokens), and a cursor is
+ * a key hash divided by four, so the list can start and end with the slot. Its size is bounded like that of a request.
  *
- * For clients the slot of a key is always the one that `CLUSTER KEYSLOT` gives. Where the keys of a bucket live together, they are all
+ * For clients the slot of a key is always the one that `CLUSTER KEYSLOT` gives. Where the keys of a bucket live together, they
+ * are all
  * looked at.
  */
 import { LIMITS } from '../../base/limits.js';

@@ -1,8 +1,9 @@
 /**
  * The slow log: the latest requests that took longer than a threshold, newest first, bounded in entries and in the bytes
- * of each (as Redis: at most 32 words, each of at most 128 bytes).
+ * of each (as Redis: at most 32 arguments, each of at most 128 bytes).
  *
- * Departure from Redis: the time is what the client waited at this node, including the group's log, and not the time on the processor,
+ * Departure from Redis: the time is what the client waited at this node, including the group's log, and not the time on the
+ * processor,
  * since operators of a replicated store need the former.
  */
 
@@ -18,7 +19,7 @@ export interface SlowRequest {
   readonly clientName: string;
 }
 
-/** Commands whose words may be passwords. */
+/** Commands whose arguments may contain passwords. */
 const SECRETIVE: ReadonlySet<string> = new Set(['acl', 'auth', 'hello']);
 const REDACTED = Buffer.from('(redacted)');
 
@@ -54,7 +55,7 @@ export class SlowLog {
           Buffer.from(`${arg.toString('latin1', 0, MAX_WORD_BYTES)}... (${more} more bytes)`, 'latin1'),
         );
       } else {
-        // A copy, since the word is a view that keeps a whole chunk in memory.
+        // Copy the argument, because it is a view that keeps a whole chunk in memory.
         words.push(Buffer.from(arg));
       }
     }

@@ -59,7 +59,7 @@ export class ClientSubscriptions implements Subscriber {
     pattern: new Map(),
     shard: new Map(),
   };
-  /** Since when a large backlog has lasted. */
+  /** When the backlog rose above the soft limit, or undefined while it is below. */
   #behindSinceMs: number | undefined;
 
   constructor(client: SubscribedClient, server: SubscriptionServer) {
@@ -76,7 +76,7 @@ export class ClientSubscriptions implements Subscriber {
     return this.#names[kind].size;
   }
 
-  /** The number in a reply: sharded channels are counted apart. */
+  /** Returns the subscription count shown in a reply. Sharded channels are counted separately. */
   #shownCount(kind: SubscriptionKind): number {
     const { channel, pattern, shard } = this.#names;
     return kind === 'shard' ? shard.size : channel.size + pattern.size;

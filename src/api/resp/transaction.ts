@@ -12,13 +12,13 @@ import type { BucketDescription } from '../../store/types.js';
 import type { CommandEntry } from './command-entry.js';
 import { CROSS_SLOT } from './messages.js';
 
-/** The slot that the keys of both have in common; each is a slot, `NO_KEYS` or `SEVERAL_SLOTS`, and so is the result. */
+/** Combines the slots of two sets of keys. Each argument, and the result, is a slot, `NO_KEYS` or `SEVERAL_SLOTS`. */
 export function commonSlot(one: number, other: number): number {
   if (one === NO_KEYS) return other;
   return other === NO_KEYS || other === one ? one : SEVERAL_SLOTS;
 }
 
-/** Changes the reply of the store into the reply to the client. A Promise never rejects. */
+/** Converts the store's reply to the reply for the client. A returned Promise never rejects. */
 export interface ReplyTransform {
   transform(reply: Reply): Reply | Promise<Reply>;
 }

@@ -1,7 +1,7 @@
 /**
- * In each turn of the event loop the server reads from all sockets, then carries out all requests, then writes to each connection once.
- * Doing each step for all connections is cheaper than all steps for one connection after the other, since code and data stay in the
- * processor's caches (7 % less time for a read).
+ * In each iteration of the event loop the server reads from all sockets, then carries out all requests, then writes to each
+ * connection once. Doing each step for all connections is cheaper than all steps for one connection after the other, since code
+ * and data stay in the processor's caches (7 % less time for a read).
  */
 import { SharedReads } from '../../base/shared-reads.js';
 import type { NodeServer } from '../../server/types.js';
@@ -13,7 +13,7 @@ const MAX_ARRIVED_BYTES = 256 * 1024;
 
 /** A connection as the loop sees it. */
 export interface TurnClient extends SpacedClient {
-  /** True when this turn's flush will visit it. */
+  /** Whether the connection is queued for this iteration's flush. */
   dirty: boolean;
   receive(chunk: Buffer): void;
   flush(writer: ReplyWriter, nowMs: number): void;
@@ -24,7 +24,7 @@ export class TurnLoop {
   readonly #node: NodeServer;
   readonly #writer = new ReplyWriter();
   readonly #spacing = new TurnSpacing();
-  /** The chunks that this turn has read, and their connections. */
+  /** The chunks read in this loop iteration, and their connections. */
   #arrivedChunks: Buffer[] = [];
   #arrivedAt: TurnClient[] = [];
   #arrivedBytes = 0;
@@ -36,7 +36,7 @@ export class TurnLoop {
       this.readArrived();
       this.#node.beginSubmitted();
     } finally {
-      // Reset only now, so that replies to these requests are written in this turn and not in a new one.
+      // Reset only now, so that replies to these requests are written in this iteration instead of scheduling a new one.
       this.#turnScheduled = false;
     }
     this.#flush();
@@ -48,7 +48,7 @@ export class TurnLoop {
     node.invite({ beginTurn: () => this.readArrived(), endTurn: () => this.#flush() });
   }
 
-  /** Writes a connection's replies at the end of this turn. */
+  /** Schedules a connection's replies to be written at the end of this loop iteration. */
   willFlush(client: TurnClient): void {
     client.dirty = true;
     this.#toFlush.push(client);
@@ -61,7 +61,7 @@ export class TurnLoop {
     setImmediate(this.#runTurn);
   }
 
-  /** Keeps a chunk until all chunks of this turn are handled. */
+  /** Queues a chunk, to be processed together with the other chunks of this loop iteration. */
   arrived(client: TurnClient, chunk: Buffer): void {
     this.#arrivedAt.push(client);
     this.#arrivedChunks.push(chunk);

@@ -1,15 +1,16 @@
 /**
- * Delays turns of the Redis-protocol server while all processors are busy, as network cards do with interrupts.
+ * Delays loop iterations of the Redis-protocol server while all processors are busy, as network cards do with interrupts.
  *
- * The first request wakes the node, which then takes the processor from clients that were about to send more. So each turn serves few
- * requests, at the same fixed cost: system calls, timers, a batch for the replicas. A node that waits a moment before it reads again serves
- * more requests in fewer turns. Measured with three nodes and 256 clients on two processors, in pairs of runs: 8 % more GET from a
- * linearizable bucket, 12 % more GET and 6 % more SET with r = w = 1.
+ * The first request wakes the node, which then takes the processor from clients that were about to send more. So each iteration
+ * serves few requests, at the same fixed cost: system calls, timers, a batch for the replicas. A node that waits a moment before
+ * it reads again serves more requests in fewer iterations. Measured with three nodes and 256 clients on two processors, in pairs of
+ * runs: 8 % more GET from a linearizable bucket, 12 % more GET and 6 % more SET with r = w = 1.
  *
- * Waiting costs latency, and gains nothing when a processor is idle: a fixed delay made 8 % fewer SET to a linearizable bucket, where
+ * Waiting costs latency, and gains nothing when a processor is idle: a fixed delay made 8 % fewer SET to a linearizable bucket,
+ * where
  * processors are idle while disks write. So the delay follows the recent load of the processors, and a node waits only
- * - when its last turn served few of the active clients: otherwise they are waiting for the node;
- * - for the rest of the delay: a long turn, or one that synced the log, has already let other processes work.
+ * - when its last iteration served few of the active clients: otherwise they are waiting for the node;
+ * - for the rest of the delay: a long iteration, or one that synced the log, has already let other processes work.
  *
  * How busy the processors are is known on Linux only; elsewhere there is no delay.
  */
@@ -23,16 +24,16 @@ const LEAST_REST_MS = 0.02;
 /** Processors are busy when they are idle for less than this share of their time. */
 const IDLE_SHARE = 0.02;
 const LOOK_INTERVAL_MS = 500;
-/** A turn that serves this share of the active clients has waited long enough. */
+/** No delay is added after an iteration that served at least this fraction of the active clients. */
 const SERVED_SHARE = 1 / 8;
 
 /** The part of a client that is needed here. */
 export interface SpacedClient {
-  /** The interval in which it has last sent something. */
+  /** The number of the sampling interval in which the client last sent something. */
   activeIn: number;
 }
 
-/** What all processors together have done since the machine started, in any unit. */
+/** The cumulative times of all processors since boot, in any unit. */
 export interface ProcessorTimes {
   readonly idle: number;
   readonly total: number;
@@ -41,7 +42,7 @@ export interface ProcessorTimes {
 /** The operating system; tests replace it. */
 export interface SpacingHost {
   nowMs(): number;
-  /** Undefined: not known on this system. */
+  /** Returns undefined if this system does not provide the times. */
   processorTimes(): ProcessorTimes | undefined;
   /** Blocks the event loop. */
   rest(durationMs: number): void;
@@ -73,14 +74,14 @@ export class TurnSpacing {
   readonly #host: SpacingHost;
   #spacingMs = 0;
   #lastTurnMs = 0;
-  /** Intervals between two looks at the processors are numbered. */
+  /** The number of the current interval between two samples of the processor load. */
   #interval = 1;
   #nextLookMs = 0;
   #times: ProcessorTimes | undefined;
   /** Clients that have sent something in this interval, and in the one before. */
   #clients = 0;
   #clientsBefore = 0;
-  /** Requests since the last turn ended. */
+  /** The number of `noteServed` calls since the last loop iteration ended. */
   #served = 0;
   readonly #rest = (): void => {
     const restMs = this.#lastTurnMs + this.#spacingMs - this.#host.nowMs();
@@ -92,7 +93,7 @@ export class TurnSpacing {
     this.#host = host;
   }
 
-  /** Called for each client that is served in this turn. */
+  /** Called for each client that is served in this loop iteration. */
   noteServed(client: SpacedClient): void {
     this.#served++;
     if (client.activeIn === this.#interval) return;
@@ -100,7 +101,10 @@ export class TurnSpacing {
     this.#clients++;
   }
 
-  /** Called at the end of a turn. Waits if it is worth it, after the node has done its work for the end of the turn. */
+  /**
+   * Called at the end of a loop iteration. If a delay is worthwhile, it starts after the node has done its own end-of-iteration
+   * work.
+   */
   endTurn(): void {
     const nowMs = this.#host.nowMs();
     if (nowMs >= this.#nextLookMs) this.#look(nowMs);
@@ -112,7 +116,7 @@ export class TurnSpacing {
   }
 
   #look(nowMs: number): void {
-    // After a quiet time there are no figures to compare with.
+    // After an idle period the previous sample is too old to compare with.
     const isBehind = nowMs >= this.#nextLookMs + LOOK_INTERVAL_MS;
     this.#nextLookMs = nowMs + LOOK_INTERVAL_MS;
     this.#interval++;

@@ -45,7 +45,7 @@ export class UnansweredReads {
     }
   }
 
-  /** Could one of the reads return this write? */
+  /** Returns whether one of the reads could observe this write. */
   wouldSee(definition: CommandDefinition, args: readonly Buffer[]): boolean {
     if (this.#ofAll > 0) return true;
     if (this.#ofKey.size === 0) return false;

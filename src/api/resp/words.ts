@@ -1,6 +1,6 @@
-/** Parses command words, for commands that are not on the hot path. */
+/** Parses command arguments, for commands that are not on the hot path. */
 
-/** The word in lower case; options and subcommands ignore case. */
+/** Returns the argument in lower case, since options and subcommands are case-insensitive. */
 export function lower(word: Buffer | undefined): string {
   return word === undefined ? '' : word.toString('latin1').toLowerCase();
 }

@@ -32,7 +32,7 @@ const BUFFER_BYTES = 64 * 1024;
 const LARGE_BYTES = 16 * 1024;
 /** Up to this size a loop is faster than `Buffer.copy`. */
 const LOOP_BYTES = 24;
-/** With less room than this a buffer that a socket still reads is replaced. */
+/** A buffer that a socket is still reading from is replaced when it has less free space than this. */
 const LEAST_ROOM_BYTES = 4 * 1024;
 
 const NO_BYTES = Buffer.alloc(0);

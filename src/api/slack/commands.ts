@@ -77,7 +77,7 @@ export class SlackCommands {
     return await this.#carryOut(command);
   }
 
-  /** Slack reports which person has typed the command; for the cluster all commands come from one user. */
+  /** Maps a Slack caller to the cluster user. Slack reports who typed the command, but all commands run as one cluster user. */
   #callerFor({ user }: SlackCaller): Caller {
     const { access } = this.#gateway;
     const { user: name } = this.#settings;

@@ -1,6 +1,6 @@
 /**
- * Slack's own library, `@slack/bolt`, an optional package that is loaded only when the Slack server is configured; and its
- * connections to the outside world: the node's logger, and a function that posts only to Slack's host for answers.
+ * Loads `@slack/bolt`, an optional package that is needed only when the Slack server is configured. Also provides its adapters:
+ * one for the node's logger, and a `fetch` that posts only to Slack's response host.
  */
 import type { Logger as BoltLogger } from '@slack/bolt';
 import { QuoinError } from '../../base/errors.js';

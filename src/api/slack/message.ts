@@ -21,7 +21,7 @@ export interface SlackMessage {
   readonly blocks: (types.RichTextBlock | types.ContextBlock)[];
 }
 
-/** A piece of a sentence: plain text, or code. */
+/** A fragment of a sentence: plain text or code. */
 type Piece = string | { readonly code: string };
 
 /** Slack refuses a text of more than 3000 characters. */
@@ -141,7 +141,7 @@ export function valueMessage(
   );
 }
 
-/** Empty for a time outside the range of dates. */
+/** Formats a time as ISO 8601, or as 'far away' if it is outside the range of `Date`. */
 function timeOf(timeMs: number): string {
   const date = new Date(timeMs);
   return Number.isNaN(date.getTime()) ? 'far away' : date.toISOString();

@@ -4,7 +4,7 @@
  */
 import type { SlackPermission, SlackVerb } from '../../server/configuration/types.js';
 
-/** The person who typed a command, and the place. */
+/** The Slack user who typed a command, with the channel and workspace. */
 export interface SlackCaller {
   readonly user: string;
   readonly channel: string;

@@ -46,7 +46,7 @@ export interface SlackServer {
   close(): Promise<void>;
 }
 
-/** Leaves the network one of Slack's three seconds. */
+/** Leaves one of Slack's three seconds for the network. */
 const ACKNOWLEDGE_WITHIN_MS = 2000;
 const RECEIVE_TIMEOUT_MS = 10_000;
 /** How long commands in flight may take to finish when the server closes. */
@@ -147,7 +147,7 @@ function boundAddress(server: Server): string {
   return formatAddress(bound.address, bound.port);
 }
 
-/** Rejects with PACKAGE_MISSING, or with CONFIG_INVALID when a secret is missing, if the server could not be opened. */
+/** Checks that the server could start. Rejects with PACKAGE_MISSING, or with CONFIG_INVALID when a secret is missing. */
 export async function checkSlackServer(configuration: SlackConfiguration): Promise<void> {
   slackSecrets(configuration, process.env);
   await loadBolt(importBolt);

@@ -1,5 +1,5 @@
 /**
- * Determines from the answers of the nodes what each bucket can do at present.
+ * Determines the current availability of each bucket from the status reports of the nodes.
  *
  * In a group, a linearizable bucket works while its log has a leader and a majority of its voters are up to date. In a shard, and
  * with `primary` replication, reads need only the leader, and writes need as many replicas as the bucket requires. An eventual

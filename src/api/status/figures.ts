@@ -1,8 +1,8 @@
-/** Figures as people read them. */
+/** Formats numbers, sizes and durations for display. */
 
 const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
-/** Three digits at most, without zeros at the end. */
+/** Formats a number with at most three significant digits and no trailing zeros. */
 function short(value: number): string {
   return Number(value.toPrecision(3)).toLocaleString('en', { maximumFractionDigits: 2, useGrouping: false });
 }
@@ -31,7 +31,7 @@ export function formatMs(durationMs: number | null | undefined): string {
   return durationMs >= 999.5 ? `${short(durationMs / 1000)} s` : `${short(durationMs)} ms`;
 }
 
-/** In its two largest units: `3 d 4 h`. */
+/** Formats an age in its two largest units, such as `3 d 4 h`. */
 export function formatAge(ageMs: number): string {
   let seconds = Math.max(0, Math.round(ageMs / 1000));
   const parts: string[] = [];

@@ -1,7 +1,7 @@
 /** The state of a node in one word. */
 import type { ClusterStatus, NodeStatus } from './summary.js';
 
-/** `down`, `silent`, the phase of a node that does not serve, or what a serving node is doing. */
+/** Returns `down`, `silent`, the phase of a node that is not serving, or the activity of one that is. */
 export function nodeStateOf(
   { id, phase, ready, leaving, returning, spare }: NodeStatus,
   { groups }: Pick<ClusterStatus, 'groups'>,

@@ -1,4 +1,4 @@
-/** The cluster for people, as `GET /v1/cluster/status` describes it. */
+/** The cluster overview that `GET /v1/cluster/status` returns for display. */
 import type { Remark } from './remarks.js';
 import type { ClusterStatus } from './summary.js';
 import type { Verdict } from './verdict.js';
@@ -20,7 +20,7 @@ export interface Bucket {
 }
 
 export interface Overview extends Omit<ClusterStatus, 'buckets'> {
-  /** The node that answers this page. */
+  /** The node that served this overview. */
   readonly self: string;
   readonly version: string;
   readonly buckets: readonly Bucket[];

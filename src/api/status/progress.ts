@@ -10,7 +10,7 @@ import { describeUpdate } from './update.js';
 /** The groups and slots that a node takes part in. */
 export interface Holdings {
   readonly groups: number;
-  /** Total of these groups. */
+  /** The total number of slots in these groups. */
   readonly slots: number;
   /** Number of slots whose keys in eventual buckets other nodes still have to take over. */
   readonly handsOverSlots: number;
@@ -50,7 +50,7 @@ export class Drain {
       .flatMap(({ from, to }) => Array.from({ length: to - from + 1 }, (_, offset) => from + offset));
     this.#groups = new Set(held.map(({ id }) => id));
     this.#slots = new Set(slots.filter((slot) => this.#slots?.has(slot) !== false));
-    // The keys of eventual buckets are shown only after the groups, and their number is not final before.
+    // The hand-over of eventual buckets is shown only once the node has left all groups; until then its slot count is not final.
     const { handsOverSlots } = holdingsOf(status, this.#node);
     if (held.length === 0 && handsOverSlots > 0)
       this.#handsOverSlots = Math.min(this.#handsOverSlots, handsOverSlots);

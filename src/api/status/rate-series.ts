@@ -1,6 +1,6 @@
 /** Rates and durations over time, as `GET /v1/cluster/rates` gives them. */
 
-/** Durations of half of the requests, and of 99 of 100, in milliseconds; null: there were none. */
+/** The median and 99th percentile latency of each step, in milliseconds, or null for a step without requests. */
 export interface DurationSeries {
   readonly p50: readonly (number | null)[];
   readonly p99: readonly (number | null)[];
@@ -12,7 +12,7 @@ export interface RateSeries {
   /** Cluster time at the beginning of the first step, and at the end of the last one. */
   readonly fromMs: number;
   readonly toMs: number;
-  /** For each second. */
+  /** Reads per second. `writes` and `errors` have the same unit. */
   readonly reads: readonly number[];
   readonly writes: readonly number[];
   readonly errors: readonly number[];
@@ -23,7 +23,7 @@ export interface RateSeries {
 /** What a node reports of itself beside its state. */
 export interface NodeFigures {
   readonly id: string;
-  /** For each second. */
+  /** Requests per second. */
   readonly requests: number;
   readonly version?: string;
   readonly startedAtMs?: number;
@@ -58,7 +58,7 @@ export function countStepsBeforeStart({ fromMs, stepMs, reads, writes, nodes }: 
 
 const KEPT_MS = 3_600_000;
 
-/** Puts newer steps behind the known ones, and drops those that are older than an hour. */
+/** Appends newer steps to the known ones, and drops those that are older than an hour. */
 export function joinRates(before: Rates | undefined, latest: Rates): Rates {
   if (before === undefined || before.toMs !== latest.fromMs) return latest;
   const surplus = Math.max(0, (latest.toMs - before.fromMs - KEPT_MS) / latest.stepMs);

@@ -10,7 +10,7 @@ import { type MoveStatus, moveStatusIn } from './moves.js';
 import { type NodeRelease, oldestVersion, releaseIn, type UpdateStatus, updateOf } from './update.js';
 
 export interface NodeLoad {
-  /** Share of the last seconds in which the node had work, from 0 to 1. */
+  /** The fraction of the last seconds in which the node was busy, from 0 to 1. */
   readonly busyShare: number;
   /** The slot with the most requests that the node has answered recently, and its share of them. */
   readonly hottestSlot?: { readonly slot: number; readonly share: number };
@@ -47,9 +47,9 @@ export interface NodeStatus extends Partial<NodeRelease> {
   readonly resp: string;
   readonly http: string;
   readonly grpc: string;
-  /** Room on the node's disk: `ample`, `low`, or `full`, which means that the node accepts no writes except deletions. */
+  /** Free space on the node's disk: `ample`, `low`, or `full`, which means that the node accepts no writes except deletions. */
   readonly disk?: string;
-  /** Absent: the node does not answer. */
+  /** Absent if the node did not respond. */
   readonly load?: NodeLoad;
   /** Number of records, and ranges of records, that are damaged on this node and on every other replica. */
   readonly lostRecords?: number;
@@ -91,7 +91,7 @@ export interface GroupSummary extends LogSummary {
   /** During a change of replicas, the nodes that held the keys of eventual buckets before. Requests still need them too. */
   readonly formerReplicas?: readonly (readonly string[])[];
   readonly slots: number;
-  /** The same as runs, ends included. Absent: the status is not about single slots. */
+  /** The group's slots as inclusive ranges. Absent if the status does not list individual slots. */
   readonly slotRanges?: readonly { readonly from: number; readonly to: number }[];
   /** The group's logs for buckets of other replications. */
   readonly logs?: readonly (LogSummary & { readonly replication: string })[];
@@ -105,7 +105,7 @@ export interface GroupSummary extends LogSummary {
 export interface RingNodeStatus {
   readonly id: string;
   readonly slot: number;
-  /** As the node itself reports. Absent: it does not answer. */
+  /** The predecessor that the node itself reports. Absent if the node did not respond. */
   readonly predecessor?: string;
   readonly successors: readonly string[];
   readonly fingers: readonly string[];
@@ -122,7 +122,7 @@ export interface ClusterStatus {
   /** The oldest version among the nodes, and the level that the cluster uses. */
   readonly version?: string | null;
   readonly level?: number | null;
-  /** Null: no node speaks a higher level. */
+  /** The upgrade in progress, or null if no node supports a higher level. */
   readonly update?: UpdateStatus | null;
   readonly nodes: readonly NodeStatus[];
   readonly groups: readonly GroupSummary[];

@@ -1,10 +1,10 @@
-/** The versions of the nodes, and what an update of the cluster still waits for. */
+/** The versions of the nodes, and what a rolling upgrade is still waiting for. */
 import { asList, asObject, type JsonObject } from '../../base/json-values.js';
 import { are, list } from './words.js';
 
 /** The release that a node runs. */
 export interface NodeRelease {
-  /** For a node that is down, the one that it ran last. Null: no node knows it. */
+  /** For a node that is down, this is the version that it last ran. Null if no node knows it. */
   readonly version: string | null;
   readonly levels: { readonly lowest: number; readonly highest: number } | null;
 }
@@ -12,17 +12,17 @@ export interface NodeRelease {
 export interface UpdateStatus {
   /** The highest level that any node speaks. */
   readonly toLevel: number;
-  /** Why the level does not rise yet. Empty: it is about to. */
+  /** Why the level cannot be raised yet. Empty if it is about to be raised. */
   readonly waitsFor: readonly string[];
 }
 
-/** A node, with its own answer to `GET /v1/cluster`; that is empty when it has not answered. */
+/** A node with its own response to `GET /v1/cluster`, which is empty if it did not respond. */
 interface Reporting extends NodeRelease {
   readonly id: string;
   readonly view: JsonObject;
 }
 
-/** `views`: the answers of all nodes. A node knows its own release best. */
+/** Finds a node's release in `views`, the responses of all nodes. The node's own report takes precedence. */
 export function releaseIn(id: string, views: readonly JsonObject[]): NodeRelease {
   const own = views.find(({ self }) => self === id);
   const told = views.flatMap(({ nodes }) => asList(nodes).map(asObject));
@@ -39,7 +39,7 @@ export function oldestVersion(nodes: readonly NodeRelease[]): string | null {
   return versions.sort((left, right) => left.localeCompare(right, 'en', { numeric: true }))[0] ?? null;
 }
 
-/** Null: no node speaks a higher level than the cluster uses. */
+/** Returns the status of the upgrade, or null if no node supports a higher level than the cluster uses. */
 export function updateOf(level: number | null, nodes: readonly Reporting[]): UpdateStatus | null {
   const toLevel = Math.max(...nodes.map(({ levels }) => levels?.highest ?? 0));
   if (level === null || toLevel <= level) return null;
@@ -67,7 +67,7 @@ export function updateOf(level: number | null, nodes: readonly Reporting[]): Upd
   };
 }
 
-/** `the update to level 2 (n3 still runs 0.3.0)`. */
+/** Describes an upgrade, such as `the update to level 2 (n3 still runs 0.3.0)`. */
 export function describeUpdate({ toLevel, waitsFor }: UpdateStatus): string {
   return `the update to level ${toLevel}${waitsFor.length === 0 ? '' : ` (${waitsFor.join('; ')})`}`;
 }

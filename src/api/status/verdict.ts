@@ -6,14 +6,14 @@ import { are, list } from './words.js';
 
 export interface Trouble {
   readonly text: string;
-  /** What the operator can do. Absent: the text says it, or it needs no help. */
+  /** What the operator can do. Absent if `text` already says so, or no action is needed. */
   readonly advice?: string;
 }
 
 export interface Verdict {
   readonly healthy: boolean;
   readonly text: string;
-  /** What is wrong, one by one. */
+  /** The individual problems. */
   readonly troubles: readonly Trouble[];
   /** What is in progress: nodes that join or leave, and slots that move. */
   readonly changes: readonly string[];

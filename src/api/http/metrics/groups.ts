@@ -1,4 +1,7 @@
-/** Metrics of this node's part in the log of each group. Logs of other replications than Raft have the replication as the label `log`. */
+/**
+ * Metrics of this node's replicas of each group's logs. Logs other than Raft carry the name of their replication in the `log`
+ * label.
+ */
 import type { GroupStatus } from '../../../replication/log/group-status.js';
 import type { NodeServer } from '../../../server/types.js';
 import type { Metric, Sample } from './metric.js';

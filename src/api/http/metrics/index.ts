@@ -42,7 +42,7 @@ function register(registry: Registry, { name, type, help, read }: Metric, source
       values: typeof values === 'number' ? [{ labels: {}, value: values }] : values,
     };
   };
-  // What the registry prints is the result of `get`, its type included.
+  // The registry prints whatever `get` returns, including the type, so a Gauge can stand in for any metric.
   registry.registerMetric(Object.assign(new Gauge({ name, help, registers: [] }), { get }));
 }
 

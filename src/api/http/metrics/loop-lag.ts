@@ -39,7 +39,7 @@ export function replaceLoopLag(registry: Registry, node: NodeServer): void {
       registers: [registry],
       collect() {
         this.set(histogram.count === 0 ? 0 : value() / NANOSECONDS_PER_SECOND);
-        // All values of one scrape come from the same moment.
+        // Reset only after the last gauge, so that all values of one scrape cover the same period.
         if (position === last) histogram.reset();
       },
     });

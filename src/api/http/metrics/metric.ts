@@ -1,8 +1,11 @@
-/** A metric as one object: what Prometheus shows of it, and where its values come from. `docs/metrics.md`, alerts and dashboard follow from the list of these. */
+/**
+ * A metric definition: its Prometheus description and the source of its values. `docs/metrics.md`, the alerts and the dashboard
+ * are derived from the list of these.
+ */
 import type { ConnectionSecurity } from '../../../base/connection-security.js';
 import type { NodeServer } from '../../../server/types.js';
 
-/** What metrics read. */
+/** The objects from which metrics read their values. */
 export interface MetricSources {
   readonly node: NodeServer;
   /** Undefined: connections are not encrypted. */
@@ -13,14 +16,14 @@ export interface MetricSources {
 export interface Sample {
   readonly labels: Readonly<Record<string, string | number>>;
   readonly value: number;
-  /** One of the series of a histogram. Default: the metric itself. */
+  /** The name of a histogram's series, such as `…_bucket`. Defaults to the metric's name. */
   readonly metricName?: string;
 }
 
 export interface MetricDescription {
   readonly name: string;
   readonly type: 'counter' | 'gauge' | 'histogram';
-  /** Without a full stop. */
+  /** The help text, without a trailing period. */
   readonly help: string;
   /** All labels that its samples may have besides `node`. */
   readonly labels?: readonly string[];

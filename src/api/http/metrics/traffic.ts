@@ -1,4 +1,4 @@
-/** Metrics of what clients notice, from `ClientTraffic`. */
+/** Client-facing metrics, read from `ClientTraffic`. */
 import {
   type ClientTraffic,
   isClusterFault,
@@ -17,7 +17,7 @@ function ofServers(
   return SERVER_NAMES.flatMap((server) => samplesOf(traffic[server], { server }));
 }
 
-/** The series of a histogram: each bucket counts what is in the ones before it as well. */
+/** Returns the series of a Prometheus histogram, whose buckets are cumulative. */
 function histogram(name: string, { counts, totalMs }: Durations, labels: Sample['labels']): Sample[] {
   let sum = 0;
   const buckets = counts.map((count, position) => {

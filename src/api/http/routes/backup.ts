@@ -21,8 +21,8 @@ function requestIn(query: Query): BackupRequest {
 }
 
 /**
- * Sends the first piece, which the handler has awaited to report early failures by status, and the rest. `check` throws when the caller has lost its
- * right: a backup with `every` has no end.
+ * Yields the first chunk, which the handler has already awaited so that early failures get an HTTP status, and then the rest.
+ * `check` throws once the caller has lost its right, which matters because a backup with `every` never ends.
  */
 async function* beginningWith(
   first: IteratorResult<Buffer, void>,
@@ -59,7 +59,7 @@ export const backUp: Route = {
     };
     check();
     reply.type(BYTES.type);
-    // The answer to a HEAD has no bytes, so none are read.
+    // A HEAD response has no body, so no backup is started.
     if (request.method === 'HEAD') return reply.send();
     const pieces = gateway.node.backup(wanted);
     const first = await pieces.next();

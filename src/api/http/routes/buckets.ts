@@ -27,7 +27,7 @@ export function bucketJson(bucket: BucketDescription): Json {
     name,
     replication,
     linearizable: replicationOf(bucket).linearizable,
-    // True: a write that is repeated with the same session, sequence and version happens once.
+    // Tells clients that a write retried with the same session, sequence and version is applied only once.
     recognizesRepeats: true,
     engine,
     keys: placesOf(bucket).areTogether ? 'together' : 'spread',

@@ -1,4 +1,4 @@
-/** Which keys have changed: near caches of clients ask again and again. */
+/** Long-polls for changed keys. The near caches of clients call it in a loop. */
 import { changedKeys } from '../../changed-keys.js';
 import { jsonBytes } from '../json.js';
 import { jsonAnswer, type Route } from '../route.js';

@@ -35,7 +35,7 @@ interface SlotRange {
   readonly to: number;
 }
 
-/** The runs of slots of each group, ends included. */
+/** Returns the inclusive slot ranges of each group. */
 function slotRanges(map: ClusterMap): Map<number, SlotRange[]> {
   const ranges = new Map<number, SlotRange[]>();
   let from = 0;
@@ -61,7 +61,7 @@ function nodeJson(gateway: Gateway, node: NodeDescription): Readonly<Record<stri
   const self = id === gateway.node.id;
   const connected = self || gateway.node.peerConnected(id);
   const map = gateway.node.map();
-  // Slots of eventual buckets. For other buckets the groups show it.
+  // This counts slots of eventual buckets only. For other buckets, the groups show the progress.
   const handsOver = leaving && map !== undefined ? { handsOverSlots: slotsHandedOverBy(map, id) } : {};
   const problem = self ? undefined : gateway.node.peerProblem(id);
   const described = {

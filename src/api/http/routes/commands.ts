@@ -62,7 +62,7 @@ export const runCommand: Route = {
     checkCommandRights(gateway.access, callerOf(request), bucket.name, command);
     const { definition, args } = command;
     const reply = plainReplyOf(await submit(gateway, definition.name, bucket, args, { token, session }));
-    // A write has happened by now, so its reply is sent whatever its size.
+    // Only reads are limited: a write has already been applied, so its reply is sent whatever its size.
     if (!definition.isWrite && sizeOf(reply) > LIMITS.maxPostedReplyBytes)
       throw new QuoinError(
         'REQUEST_TOO_LARGE',
@@ -81,7 +81,7 @@ export const awaitCommand: Route = {
   summary: 'Wait until a blocking command would get something, without running it',
   query: { wait: about(DURATION, 'Answer when this time is over. Default: 10s.') },
   body: WORDS,
-  // The words of XREADGROUP: a key, a group and a consumer.
+  // Large enough for the arguments of XREADGROUP: a key, a group and a consumer.
   maxBodyBytes: 32 * LIMITS.maxKeyBytes,
   answers: { 200: jsonAnswer('False: the time is over.', objectOf({ ready: FLAG })) },
   async handle(call) {

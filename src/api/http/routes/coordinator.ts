@@ -1,6 +1,6 @@
 /**
  * `GET /v1/coordinator` of 'In-Memory Distributed Key Value Store' (sections Client and Request Proxy Server, where the proxy
- * hands out coordinators): the addresses of a healthy coordinator, the next one each time.
+ * hands out coordinators): the addresses of a healthy coordinator, chosen round-robin.
  *
  * Departure: any node answers, also a storage node, so that a client needs to know only one address. `quoin proxy` answers
  * the same from its own observations.

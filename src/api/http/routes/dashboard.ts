@@ -26,8 +26,8 @@ interface Page {
 const sha256 = (text: string | Buffer): string => createHash('sha256').update(text).digest('base64');
 
 /**
- * The page may run its own script, have its own style, and speak to the node that it comes from. Whatever else gets into it, as the text of a user,
- * does nothing.
+ * Builds the Content-Security-Policy: the page may use only its own script and style, and connect only to the node that served
+ * it. Anything injected into it, for example through user data, has no effect.
  */
 function policyFor(html: string): string {
   const hashes = (tag: string): string =>
@@ -170,7 +170,8 @@ export const getBucketUsage: Route = {
     const timeout = delay(COUNT_TIMEOUT_MS, undefined, { ref: false });
     const counting = buckets.map(async (bucket) => {
       if (map === undefined || !isAllowed(request, 'dbsize', bucket.name)) return undefined;
-      // The first request to a built-in bucket starts its logs in all groups for good. Until then it is empty.
+      // The first request to a built-in bucket permanently starts its logs in all groups. Until then the bucket is empty, so do
+      // not send one.
       if (replicationOf(bucket).linearizable && !keepsLogsFor(map, bucket.replication)) return 0;
       return await Promise.race([submit(gateway, 'dbsize', bucket, []).catch(() => undefined), timeout]);
     });

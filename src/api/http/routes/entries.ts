@@ -12,7 +12,7 @@ import { jsonAnswer, type Route } from '../route.js';
 import { about, COUNT, FLAG, named, TEXT } from '../schemas.js';
 import type { Query } from '../url.js';
 
-/** The key with which the page begins; undefined: it is the first page. */
+/** Decodes the cursor to the key at which the page starts. Returns undefined for the first page. */
 function keyOfCursor(query: Query): Buffer | undefined {
   const cursor = query.text('cursor');
   if (cursor === undefined || /^[\w-]*$/.test(cursor))

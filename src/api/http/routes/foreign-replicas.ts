@@ -27,7 +27,10 @@ interface Pair {
   readonly value: Buffer;
 }
 
-/** Answers are JSON text, so bytes that are not UTF-8 come back with replacement characters. */
+/**
+ * Returns whether `back` is the replica's echo of `given`. Responses are JSON text, so bytes that are not UTF-8 come back as
+ * replacement characters.
+ */
 function isShownAs(given: Buffer, back: Buffer): boolean {
   return given.equals(back) || Buffer.from(given.toString('utf8'), 'utf8').equals(back);
 }
@@ -35,7 +38,7 @@ function isShownAs(given: Buffer, back: Buffer): boolean {
 export class ForeignReplica {
   readonly #gateway: Pick<Gateway, 'node'>;
   #positions: LogPositions | undefined;
-  /** Position in the list of all keys; undefined: the list has been read. */
+  /** The cursor of the initial scan of all keys, or undefined once the scan is complete. */
   #cursor: Buffer | undefined;
   #keys: Buffer[] = [];
   /** Sent to the replica and not confirmed yet. */
@@ -80,7 +83,7 @@ export class ForeignReplica {
     }
   }
 
-  /** Reads on in the list of all keys until it finds keys that this node leads. */
+  /** Continues the scan of all keys until it finds keys that this node leads. */
   async #readList(bucket: BucketDescription, from: Buffer): Promise<void> {
     let cursor = from;
     do {
@@ -95,7 +98,7 @@ export class ForeignReplica {
   }
 }
 
-/** The replicas of each server of this process, by name, the one that asked last at the end. */
+/** The replicas of each server in this process, by name, ordered from least to most recently seen. */
 const replicasOf = new WeakMap<Gateway, Map<string, ForeignReplica>>();
 
 /** The replica that a request comes from, by the name that it gives, or else by its address. */
@@ -116,7 +119,7 @@ export const getNextReplicationKey: Route = {
   method: 'GET',
   path: '/get-next-replication-key',
   needs: 'quoin.backup',
-  // Beyond `MAX_REPLICAS` a new replica displaces another.
+  // This counts as a change because, above `MAX_REPLICAS`, a new replica evicts another.
   isChange: true,
   tag: 'Other replicas',
   summary: 'The next pair for a replica that is not a Quoin node',

@@ -57,7 +57,7 @@ export const getReadiness: Route = {
     const detail =
       phase === 'serving' ? [...describeObstacles(obstacles), ...unreached(gateway)].join('; ') : reason;
     const code: ErrorCode = phase === 'serving' && leaderless.length === 0 ? 'STARTING' : codeOfPhase(phase);
-    // Additional members (RFC 9457, 3.2).
+    // These are extension members of the problem document (RFC 9457, 3.2).
     const detailed = {
       ...problemOf(code, detail, 503),
       phase,

@@ -46,7 +46,7 @@ export function ttlArgument(text: string | undefined): Buffer {
   return Buffer.from(String(ttlMs));
 }
 
-/** A `PUT` without its body. */
+/** The parameters of a `PUT`, parsed from its URL and headers. */
 interface PutHead {
   readonly bucket: BucketDescription;
   readonly quorum: QuorumChoice | undefined;
@@ -87,7 +87,7 @@ async function checkPrecondition(
   { bucket, key, condition, session }: PutHead,
 ): Promise<void> {
   const wanted = parseCondition(condition);
-  // A write that is sent again gets its first answer, whatever the key has become since.
+  // A retried write gets its original response, however the key has changed since.
   if (wanted === 'any' || wanted instanceof ErrorReply || session !== undefined) return;
   if (!replicationOf(bucket).linearizable) throw errorOfReply(refusalOf(quoinPut, bucket));
   const version = await submit(gateway, 'quoin.version', bucket, [key]);

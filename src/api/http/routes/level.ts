@@ -1,4 +1,4 @@
-/** Raises the level of the cluster at the end of an update. */
+/** Raises the cluster's level at the end of a rolling upgrade. */
 import { jsonAnswer, type Route } from '../route.js';
 import { COUNT, objectOf } from '../schemas.js';
 

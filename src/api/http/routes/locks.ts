@@ -1,4 +1,4 @@
-/** Locks (`docs/locks.md`): a place in the queue of a lock, which is kept by asking again. */
+/** Routes for locks (`docs/locks.md`). A client holds an entry in a lock's queue, and renews it by repeating the request. */
 import { QuoinError } from '../../../base/errors.js';
 import { parseDurationMs } from '../../../server/configuration/index.js';
 import { MAX_LEASE_MS } from '../../../store/locks.js';

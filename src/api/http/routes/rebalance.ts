@@ -1,4 +1,4 @@
-/** Balancing what the groups hold and do, and pausing the moves of slots. */
+/** Routes to rebalance data and load across groups, and to pause slot migration. */
 import { MEASURES, type MoveProgress, type RebalancePlan } from '../../../server/rebalancing/types.js';
 import { ANY_USER } from '../../access/needs.js';
 import { readJson } from '../json.js';

@@ -13,7 +13,7 @@ import { listOf, named, objectOf } from '../schemas.js';
 export interface ShardsView {
   readonly shards: readonly ShardDescription[];
   readonly isResharding: boolean;
-  /** Shards that the store gives up, while they still hold something. Absent: none. */
+  /** Shards that are being removed but still hold data. Absent if there are none. */
   readonly leaving?: readonly ShardDescription[];
 }
 
@@ -38,7 +38,10 @@ export function shardsSeenBy(node: NodeServer): ShardsView {
   return shardsJson(map);
 }
 
-/** Starts to double the number of shards, or to halve it. `body`: `{"shards": [...]}`, the present ones first, or half of them. */
+/**
+ * Starts doubling or halving the number of shards. `body` is `{"shards": [...]}`, and lists either the current shards followed by
+ * the new ones, or half of the current shards.
+ */
 export async function reshard(node: NodeServer, body: unknown): Promise<ShardsView> {
   return shardsJson(await node.reshard(parseShards(body)));
 }

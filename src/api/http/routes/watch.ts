@@ -1,6 +1,6 @@
 /**
- * The changes of a bucket as server-sent events, which browsers read with `EventSource`; or in answers of their own, for clients that ask
- * again and again.
+ * Serves the changes of a bucket as server-sent events, which browsers read with `EventSource`, or as single responses for
+ * clients that poll.
  */
 import { Readable } from 'node:stream';
 import { QuoinError } from '../../../base/errors.js';
@@ -13,7 +13,7 @@ import { callerOf } from '../guard.js';
 import type { HttpCall, Route } from '../route.js';
 import { about, DURATION, TEXT } from '../schemas.js';
 
-/** How often a stream without changes says where it is, so that proxies keep it open and its client can go on from there. */
+/** The interval at which an idle stream reports its position, so that proxies keep it open and its client can resume from there. */
 const PROGRESS_MS = 10_000;
 const LONGEST_WAIT_MS = 60_000;
 

@@ -10,7 +10,7 @@ import type { ClientSession } from '../session.js';
 import { ClientTracking, denialOfListener, type TrackingMode } from '../tracking/client-tracking.js';
 import { bulk, integer, lower } from '../words.js';
 
-/** For the groups of the bucket to say where their changes begin. */
+/** The maximum time to wait for the bucket's groups to report their starting positions. */
 const LONGEST_BEGINNING_MS = 1000;
 
 const NO_REDIRECTION = invalidArgument('The client ID you want redirect to does not exist');
@@ -126,7 +126,7 @@ function overlapOf(prefixes: readonly Buffer[], present: ReadonlySet<string>): E
   return undefined;
 }
 
-/** Rejects when the bucket cannot be watched. */
+/** Turns tracking on. Rejects if the bucket cannot be watched. */
 async function begin(
   client: ClientSession,
   mode: TrackingMode,
@@ -142,7 +142,7 @@ async function begin(
   const names = prefixes.map((prefix) => prefix.toString('latin1'));
   if (mode.isBroadcast) for (const name of names.length === 0 ? [''] : names) tracking.prefixes.add(name);
   let timer: NodeJS.Timeout | undefined;
-  // What the client reads behind this reply need not be read again.
+  // Reply once the watch has begun, so that what the client reads afterwards need not be invalidated and read again.
   await Promise.race([
     followed.begun,
     new Promise((resolve) => {

@@ -23,10 +23,10 @@ import type { ClientSession } from '../session.js';
 import { integer, lower } from '../words.js';
 
 const HASH = /^[0-9a-f]{40}$/;
-/** The words before the keys: the script and the number of keys. */
+/** The number of arguments before the keys: the script and the key count. */
 const WORDS_BEFORE_KEYS = 2;
 
-/** Why scripts cannot run in the client's bucket; undefined: they can. */
+/** Returns an error if scripts cannot run in the client's bucket, otherwise undefined. */
 export function refusalOfBucket({ bucket }: ClientSession): ErrorReply | undefined {
   if (replicationOf(bucket).linearizable) return undefined;
   return notSupported(
@@ -34,7 +34,7 @@ export function refusalOfBucket({ bucket }: ClientSession): ErrorReply | undefin
   );
 }
 
-/** Why the script cannot be compiled; undefined: it can. */
+/** Returns an error if the script is too large or does not compile, otherwise undefined. */
 export function refusalOfSource(hash: string, source: Buffer, level: number): ErrorReply | undefined {
   if (source.length > LIMITS.maxScriptBytes)
     return ErrorReply.of(
@@ -79,7 +79,7 @@ function toStore(
     args: words.slice(WORDS_BEFORE_KEYS + count),
     rights: client.account.rights.forScripts(client.bucket.name),
   };
-  // A script that uses no keys can run anywhere: each in a slot of its own.
+  // A script without keys can run anywhere, so it is routed by its hash.
   const routingKey = keys[0] ?? sharedKey ?? firstKeyOf(call, level) ?? Buffer.from(hash);
   return { definition: isReading ? quoinEvalRo : quoinEval, args: encodeCall({ ...call, routingKey }) };
 }

@@ -1,6 +1,6 @@
 /**
- * All commands that the server runs itself. A new one is a file in this folder, a line in this list, and its right in the table of
- * `src/access/commands.ts`.
+ * All commands that the server runs itself. A new command needs a file in this folder, a line in this list, and a right in the
+ * table of `src/access/commands.ts`.
  */
 import { ALL_COMMANDS } from '../../../store/registry.js';
 import { CommandEntry } from '../command-entry.js';

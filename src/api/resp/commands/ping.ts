@@ -5,7 +5,7 @@ import { wrongArity } from '../messages.js';
 import { bulk } from '../words.js';
 
 const PONG = new SimpleString('PONG');
-/** To a subscriber, which expects messages. */
+/** The reply to a RESP2 subscriber, which expects the shape of a message. */
 const PONG_MESSAGE = bulk('pong');
 const NOTHING = bulk('');
 

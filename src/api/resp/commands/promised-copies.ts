@@ -10,7 +10,7 @@ import type { ClientSession, FormerChoices } from '../session.js';
 
 const NONE: FormerChoices = { least: Number.POSITIVE_INFINITY, own: false };
 
-/** Called before a connection's choice changes. */
+/** Records the connection's current write quorum. Called before CLIENT QUORUM changes it. */
 export function noteFormerChoice(client: ClientSession): void {
   if (client.lastWrittenKey === undefined) return;
   const { least, own } = client.formerChoices ?? NONE;

@@ -11,7 +11,7 @@ function publishing(details: Details, isSharded: boolean): ConnectionCommand {
   return {
     ...details,
     arity: 3,
-    // Unlike Redis's, a node that is starting refuses it: it does not know the others yet.
+    // Unlike in Redis, a starting node rejects this command, because it does not know the other nodes yet.
     flags: ['pubsub', 'stale', 'fast'],
     category: 'pubsub',
     complexity: 'O(N+M) where N is the number of subscribers and M the number of patterns in the cluster',

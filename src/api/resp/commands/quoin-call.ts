@@ -9,7 +9,7 @@ import type { ServerState } from '../server-state.js';
 import { lower } from '../words.js';
 import { WRITE_OPTIONS } from './quoin-on-key.js';
 
-/** The position of the command's name, behind the options. */
+/** Returns the index of the command name, which follows the options. */
 function startOfCommand(words: readonly Buffer[]): number {
   let at = 1;
   for (let word = lower(words[at]); WRITE_OPTIONS.has(word); word = lower(words[at]))

@@ -1,6 +1,8 @@
 /**
- * QUOIN.HOLD bucket key token address -> 1: the place in the queue of a lock is given back when the client's process ends; 0: when its lease ends
- * QUOIN.HOLD bucket key token OFF     -> 1: the end of the process does not concern this lock any more
+ * QUOIN.HOLD bucket key token address -> 1 if the lock's queue entry will be released when the client's process ends, 0 if only
+ * when its lease expires
+ *
+ * QUOIN.HOLD bucket key token OFF -> 1; the end of the process no longer releases this lock
  */
 import { parseCount } from '../../../store/arguments.js';
 import { ErrorReply } from '../../../store/reply.js';

@@ -1,5 +1,5 @@
 /**
- * Some of Redis's commands on one key, for a key of any bucket and with the stamp of a write:
+ * Some of Redis's commands on one key, extended with a bucket name and, for writes, an idempotency key (`STAMP`):
  *
  *   QUOIN.HAS bucket key [R replicas]                -> 1, or 0 when there is no such key (EXISTS)
  *   QUOIN.INCREMENT bucket key increment [TTL ms] [TOKEN token] [STAMP ...] -> the sum (INCRBY); TTL is for a new key
@@ -26,7 +26,7 @@ const NEVER = '0';
 const INCREMENT_OPTIONS: ReadonlySet<string> = new Set([...WRITE_OPTIONS, 'ttl']);
 const SUM: ReplyTransform = { transform: findSum };
 
-/** `argumentCount`: words behind the key that are no options. */
+/** `argumentCount` is the number of positional arguments after the key. */
 function onKey(
   traits: Pick<ConnectionCommand, 'name' | 'summary' | 'syntax'>,
   definition: CommandDefinition,

@@ -14,7 +14,7 @@ function subscribing({ kind, position = KEYLESS, ...details }: Details): Connect
     ...position,
     ...details,
     arity: -2,
-    // Unlike Redis's, a node that is starting refuses it: it would miss the messages of the others.
+    // Unlike in Redis, a starting node rejects this command, because it would miss messages from the other nodes.
     flags: ['pubsub', 'noscript', 'stale'],
     category: 'pubsub',
     complexity: 'O(N) where N is the number of channels or patterns',
@@ -25,7 +25,7 @@ function subscribing({ kind, position = KEYLESS, ...details }: Details): Connect
       client.subscriptions ??= new ClientSubscriptions(client, server);
       const following = server.node.channels.events.follow(kind, args);
       const reply = client.subscriptions.subscribe(kind, args);
-      // Changes of keys that come after the reply are told.
+      // Delay the reply until keyspace events are being watched, so that every change after the reply is delivered.
       return following === undefined ? reply : new PipelinedReply(following.then(() => reply));
     },
   };

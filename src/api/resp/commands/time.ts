@@ -16,7 +16,7 @@ export const time: ConnectionCommand = {
   complexity: 'O(1)',
   inTransaction: 'queued',
   run() {
-    // The clock with microseconds does not follow changes of the wall clock.
+    // The high-resolution clock does not follow adjustments of the wall clock, so it is used only while the two agree.
     const wallMs = Date.now();
     const fineMs = performance.timeOrigin + performance.now();
     const micros = Math.floor((Math.abs(fineMs - wallMs) < MAX_DIFFERENCE_MS ? fineMs : wallMs) * 1000);

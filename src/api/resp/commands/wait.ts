@@ -24,7 +24,7 @@ export function parseTimeout(word: Buffer | undefined): number | ErrorReply {
   return timeoutMs === 0 ? FOREVER_MS : Math.min(timeoutMs, FOREVER_MS);
 }
 
-/** Resolves to the number of followers that have the client's writes, after these have been answered. */
+/** Resolves to the number of followers that have the client's writes, once those writes have completed. */
 export function waitForReplicas(
   client: ClientSession,
   replicas: number,

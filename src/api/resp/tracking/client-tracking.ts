@@ -1,9 +1,10 @@
 /**
- * One client that keeps keys in its own memory (CLIENT TRACKING). It is told to forget them, between its replies.
+ * The tracking state of one client with a client-side cache (CLIENT TRACKING). Invalidation messages are sent between its replies.
  *
- * A message stands behind the replies to all requests that were read before it. So a client that gets an old value and then the message forgets it, and
- * one that asks after the message gets the new value. Its own writes are told right behind their replies: what it reads next is never older than they are.
- * With REDIRECT the messages go to another connection, and have no order with the replies, as in Redis.
+ * An invalidation follows the replies to all requests that were read before it. So a client that gets an old value also gets the
+ * invalidation afterwards, and one that reads after the invalidation gets the new value. The client's own writes are invalidated
+ * right after their replies, so its next read is never older than they are. With REDIRECT the messages go to another connection
+ * and are not ordered with the replies, as in Redis.
  */
 import { rightTo } from '../../../access/commands.js';
 import type { Denial, Rights } from '../../../access/rights.js';
@@ -25,7 +26,10 @@ const INVALIDATE = bulk('invalidate');
 const MESSAGE = bulk('message');
 const INVALIDATION_CHANNEL = bulk('__redis__:invalidate');
 const REDIRECT_BROKEN = bulk('tracking-redir-broken');
-/** For NOLOOP: own writes that are remembered until the watch tells of them, and the longest value. Others are told like the writes of other clients. */
+/**
+ * Limits for NOLOOP: how many of the client's own writes are remembered until the watch reports them, and the longest such value.
+ * Writes beyond these limits are invalidated like those of other clients.
+ */
 const MOST_OWN_WRITES = 1000;
 const LONGEST_OWN_VALUE = 1024;
 
@@ -49,7 +53,10 @@ function push({ link }: TrackedClient, message: readonly Reply[]): void {
   else link.push(new PushReply([message]));
 }
 
-/** Why a user may not hear of all keys with this prefix; undefined: it may. It could list and read them as well. */
+/**
+ * Returns why a user may not get invalidations for all keys with this prefix, or undefined if it may. The user needs the rights
+ * to list and read those keys.
+ */
 export function denialOfListener(
   rights: Rights,
   { name }: BucketDescription,
@@ -64,17 +71,20 @@ export function denialOfListener(
 }
 
 export interface TrackingMode {
-  /** BCAST: the client hears of all keys with its prefixes, and not of what it has read. */
+  /** BCAST: the client gets invalidations for all keys with its prefixes, rather than for the keys that it has read. */
   readonly isBroadcast: boolean;
-  /** OPTIN: it keeps what it reads behind CLIENT CACHING YES alone. OPTOUT: it keeps all but what it reads behind CLIENT CACHING NO. */
+  /**
+   * Which reads the client caches. `chosen` (OPTIN) means only those after CLIENT CACHING YES; `all but chosen` (OPTOUT) means
+   * all except those after CLIENT CACHING NO.
+   */
   readonly keeps: 'all' | 'chosen' | 'all but chosen';
-  /** NOLOOP: it knows what it writes. */
+  /** NOLOOP: the client wants no invalidations for its own writes. */
   readonly knowsOwnWrites: boolean;
   /** REDIRECT: the connection that gets the messages. `find` returns undefined when it has closed. */
   readonly redirect: { readonly id: number; find(): TrackedClient | undefined } | undefined;
 }
 
-/** What a client has written, and so knows. */
+/** A write by the client itself, remembered for NOLOOP. */
 interface OwnWrite {
   readonly bucketId: number;
   readonly key: string;
@@ -83,16 +93,16 @@ interface OwnWrite {
 
 export class ClientTracking implements KeyHolder {
   mode: TrackingMode;
-  /** Of BCAST, as latin-1 text. */
+  /** The BCAST prefixes, as latin-1 strings. */
   readonly prefixes = new Set<string>();
   /** The bucket of BCAST. */
   readonly bucket: BucketDescription;
-  /** CLIENT CACHING was called: for the next command, or for the present one. */
+  /** Set after CLIENT CACHING: whether it applies to the next command or to the current one. */
   #choice: 'next' | 'present' | undefined;
-  /** For NOLOOP, the oldest first. */
+  /** The client's own writes, for NOLOOP, oldest first. */
   #ownWrites: OwnWrite[] = [];
   readonly #tracking: Tracking;
-  /** Undefined: it has disconnected, or wants to hear no more. */
+  /** Undefined once the client has disconnected or turned tracking off. */
   #client: TrackedClient | undefined;
 
   constructor(tracking: Tracking, client: TrackedClient, mode: TrackingMode) {
@@ -120,7 +130,7 @@ export class ClientTracking implements KeyHolder {
     this.#choice = 'next';
   }
 
-  /** Called at the start of each command: a choice is for one of them, or for a whole transaction. */
+  /** Called at the start of each command. CLIENT CACHING applies to one command, or to a whole transaction. */
   beginCommand(name: string): void {
     if (this.#choice === undefined || name === 'client' || this.#client?.transaction !== undefined) return;
     this.#choice = this.#choice === 'next' ? 'present' : undefined;
@@ -140,7 +150,7 @@ export class ClientTracking implements KeyHolder {
     if (forgotten.length > 0) this.forget(forgotten);
   }
 
-  /** Returns whether the client must forget the key at once. */
+  /** Handles a write by the client. Returns whether the key must be invalidated immediately. */
   #writes({ id }: BucketDescription, { key, value }: TouchedKey): boolean {
     const bucket = this.#tracking.bucketById(id);
     if (bucket === undefined) return false;
@@ -155,7 +165,7 @@ export class ClientTracking implements KeyHolder {
     return isBroadcast ? id === this.bucket.id && this.listensTo(key) : bucket.remove(key, this);
   }
 
-  /** Returns whether the client must forget the key at once, because nothing would tell when it changes. */
+  /** Tracks a read by the client. Returns whether the key must be invalidated immediately, because its changes cannot be tracked. */
   #reads(bucket: BucketDescription, { key }: TouchedKey): boolean {
     if (this.mode.isBroadcast) return bucket.id !== this.bucket.id;
     if (!this.#keepsPresent) return false;
@@ -185,7 +195,7 @@ export class ClientTracking implements KeyHolder {
     return index >= 0;
   }
 
-  /** A write was refused, or its outcome is unknown: the client may not know what its keys hold. */
+  /** Called when a write was rejected or its outcome is unknown. The client may have cached a value that was never stored. */
   writeFailed(): void {
     if (this.#ownWrites.length > 0) this.forget(undefined);
   }
@@ -219,8 +229,8 @@ export class ClientTracking implements KeyHolder {
   }
 
   /**
-   * Called when the user's rights have changed. The client forgets all that it has read, so it hears only of keys that it reads under the new
-   * rights. Returns the tracking to use from now on.
+   * Called when the user's rights have changed. Invalidates everything that the client has read, so that it only gets
+   * invalidations for keys read under the new rights. Returns the tracking to use from now on.
    */
   restart(): ClientTracking {
     const client = this.#client;

@@ -14,7 +14,7 @@ export interface TouchedKey {
   /** As latin-1 text. */
   readonly key: string;
   readonly isWritten: boolean;
-  /** What is certainly written, if the request has success; undefined: that is not so simple. */
+  /** The value that the key is certain to have if the request succeeds, or undefined if that is not easy to determine. */
   readonly value: Buffer | undefined;
 }
 

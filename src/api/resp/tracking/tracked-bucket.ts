@@ -1,9 +1,10 @@
 /**
- * A bucket of which clients keep keys in their own memory (CLIENT TRACKING). One watch on all of its keys, those that other nodes lead included, tells
- * which of them have changed.
+ * A bucket whose keys are cached by clients (CLIENT TRACKING). One watch on all its keys, including those that other nodes lead,
+ * reports which have changed.
  *
- * Invariant: what a client has read since it was last told to forget the key, or everything, has not changed as far as the watch knows. Where that cannot
- * be said, because the watch has to begin again or this node hears nothing from the others, the clients forget everything.
+ * Invariant: a key that a client has read since its last invalidation has not changed, as far as the watch knows. When that
+ * cannot be guaranteed, because the watch must restart or this node is cut off from the others, the clients' whole caches are
+ * invalidated.
  */
 import { LIMITS } from '../../../base/limits.js';
 import type { NodeServer } from '../../../server/types.js';
@@ -12,28 +13,28 @@ import type { Change } from '../../../store/feed/change-history.js';
 import type { BucketDescription } from '../../../store/types.js';
 import { TrackedKeys } from './tracked-keys.js';
 
-/** When the other nodes have not confirmed for so long that everything is known, the clients forget. */
+/** All caches are invalidated when the other nodes have not confirmed for this long that the watch is up to date. */
 const CUT_MS = 2000;
 
-/** A client that keeps keys. They are latin-1 text here. */
+/** A client that caches keys. Keys are latin-1 strings here. */
 export interface KeyHolder {
-  /** Undefined: all that it has. */
+  /** Invalidates these keys, or the client's whole cache if `keys` is undefined. */
   forget(keys: readonly string[] | undefined): void;
-  /** Does it want to hear of this key, whether it has read it or not? */
+  /** Returns whether the client wants invalidations for this key even if it has not read it (BCAST). */
   listensTo(key: string): boolean;
-  /** Is this what it has written itself, and knows? Each of its writes is recognized once. */
+  /** Returns whether the change is one of the client's own writes (NOLOOP). Each write is matched only once. */
   recognizes(bucketId: number, key: string, change: Change): boolean;
 }
 
 export class TrackedBucket {
   /** Resolves when the watch has begun, or has ended. */
   readonly begun: Promise<void>;
-  /** True: the watch has ended by itself. */
+  /** Whether the watch has failed, for example because the bucket was dropped. */
   isOver = false;
-  /** Clients that want to hear of all keys with their prefixes. */
+  /** The BCAST clients, which get invalidations for all keys with their prefixes. */
   readonly listeners = new Set<KeyHolder>();
   readonly #keys = new TrackedKeys<KeyHolder>();
-  /** Clients that have read something since all was forgotten. */
+  /** Clients that have read a key since the last full invalidation. */
   readonly #readers = new Set<KeyHolder>();
   readonly #node: NodeServer;
   readonly #bucket: BucketDescription;
@@ -66,7 +67,7 @@ export class TrackedBucket {
     return this.#keys.size;
   }
 
-  /** The client is about to read the key. */
+  /** Tracks a key that the client is about to read. Above the memory limit, the oldest keys are invalidated. */
   add(key: string, client: KeyHolder): void {
     this.#keys.add(key, client);
     this.#readers.add(client);
@@ -83,7 +84,7 @@ export class TrackedBucket {
     return this.#keys.remove(key, client);
   }
 
-  /** The client has disconnected. At its keys it stays until they change. */
+  /** Removes a client that has disconnected. It stays listed under its keys until they change. */
   leave(client: KeyHolder): void {
     this.#readers.delete(client);
     this.listeners.delete(client);
@@ -108,12 +109,12 @@ export class TrackedBucket {
     }
     for (const event of events) {
       if (event.kind === 'begun') {
-        // What was read before may have changed before.
+        // Keys that were read before the watch began may have changed unnoticed.
         this.#forgetAll();
         this.#markBegun();
       } else if (event.kind === 'reset') {
         this.#forgetAll();
-        // The present state that follows is of no use here.
+        // The snapshot that follows a reset is of no use here, so start a new watch.
         this.#watch.close();
         this.#watch = this.#open();
         return;

@@ -1,16 +1,16 @@
 /**
- * Which clients may have read which keys of a bucket, bounded in bytes. A key is listed until it changes, as in Redis: what the clients have of it is
- * gone then, and they read it again or not at all.
+ * Tracks which clients may have read which keys of a bucket, bounded in bytes. As in Redis, a key is listed until it changes: the
+ * clients then drop it, and it is listed again only if they read it again.
  */
 
-/** Memory for a client at a key, besides the key itself. */
+/** The approximate memory for one client's entry under a key, excluding the key itself. */
 const OVERHEAD_BYTES = 100;
 
 export class TrackedKeys<Client> {
   #sizeBytes = 0;
-  /** By key, as latin-1 text; the oldest first. */
+  /** The clients of each key. Keys are latin-1 strings, ordered oldest first. */
   readonly #clients = new Map<string, Set<Client>>();
-  /** Goes on where it was, since walking over deleted keys would take time. */
+  /** The eviction iterator. It is kept between calls, because a new one would have to skip over deleted entries. */
   #oldest = this.#clients.entries();
 
   get size(): number {
@@ -47,7 +47,7 @@ export class TrackedKeys<Client> {
     return clients;
   }
 
-  /** The oldest key while all of them take more than this; undefined: they take less. */
+  /** Returns the oldest key while the total size exceeds `maxBytes`, otherwise undefined. */
   surplus(maxBytes: number): string | undefined {
     while (this.#sizeBytes > maxBytes) {
       const { value } = this.#oldest.next();
