@@ -1,8 +1,8 @@
 /**
  * Decides whether a cluster can do without some of its nodes, for `quoin cluster status --without`.
  *
- * Only nodes that say that they are ready count as remaining. Without the others, every log must keep a majority of its voters, every shard
- * a primary, every bucket its reads and writes, and clients a node to ask.
+ * Only nodes that report ready count as remaining. With these alone, every log must keep a majority of its voters, every shard
+ * must keep a primary, every bucket must stay readable and writable, and some node must serve clients.
  */
 import { abilitiesIn } from '../api/status/abilities.js';
 import type { ClusterStatus, GroupSummary, LogSummary } from '../api/status/summary.js';
@@ -19,7 +19,7 @@ export interface Absence {
   readonly text: string;
 }
 
-/** The buckets that a cluster has without being asked, so that users can compare replications. */
+/** The buckets that a cluster creates automatically, so that users can compare replication modes. */
 const SAMPLE_BUCKETS = [...FIRST_BUCKETS, ...STANDING_BUCKETS]
   .map(({ name }) => name)
   .filter((name) => name !== 'default');
@@ -35,7 +35,7 @@ function keepsMajority({ working, voters }: LogSummary, group: GroupSummary, rem
   return 2 * lost < Math.min(voters, wanted);
 }
 
-/** A new group has no slots yet, and a ring has no logs. */
+/** Returns the groups whose logs must stay available. A new group has no slots yet, and a ring has no logs. */
 function groupsWithLogs({ groups, ring }: ClusterStatus): readonly GroupSummary[] {
   return ring === undefined ? groups.filter(({ id, slots }) => id === 0 || slots > 0) : [];
 }
@@ -57,7 +57,7 @@ function lostPrimaries(status: ClusterStatus, remaining: Remaining): string[] {
   });
 }
 
-/** The log after the other nodes have left, and a remaining one has taken over. */
+/** Returns the log as it would be after the other nodes have stopped and a remaining one has taken over. */
 function logAmong<Log extends LogSummary>(log: Log, remaining: Remaining): Log {
   const working = log.working.filter((id) => remaining.has(id));
   return { ...log, working, leader: working[0] ?? null };
@@ -80,7 +80,7 @@ function reasonsAgainst(status: ClusterStatus, absent: readonly string[]): strin
   const ready = others.filter((node) => node.ready);
   const remaining = new Set(ready.map(({ id }) => id));
   const ofLogs = [...lostMajorities(status, remaining), ...lostPrimaries(status, remaining)];
-  // The buckets of a log that stops need no mention.
+  // If a log would stop, its buckets are not listed as further reasons.
   const losses = ofLogs.length > 0 ? ofLogs : lostBuckets(status, remaining);
   if (!ready.some(({ roles }) => roles.includes('coordinator'))) losses.push('no node would answer clients');
   if (losses.length === 0) return [];
@@ -103,7 +103,7 @@ export function absenceOf(status: ClusterStatus, nodes: readonly string[]): Abse
   return { nodes, isSafe, reasons, text: `${list(nodes)} ${verdict}` };
 }
 
-/** A bucket that cannot be read may have keys. */
+/** Returns false for a bucket that cannot be read, because it may have keys. */
 async function isEmpty(client: ClusterClient, bucket: string): Promise<boolean> {
   const first = client.bucket(bucket).scanBytes()[Symbol.asyncIterator]().next();
   return await first.then(
@@ -112,7 +112,7 @@ async function isEmpty(client: ClusterClient, bucket: string): Promise<boolean> 
   );
 }
 
-/** Like `absenceOf`, but sample buckets without keys do not count. With two replicas some of them need both, and would forbid every stop. */
+/** Like `absenceOf`, but ignores empty sample buckets. With two replicas some of them need both, so no node could ever be stopped. */
 export async function askAbsence(
   client: ClusterClient,
   status: ClusterStatus,

@@ -59,7 +59,7 @@ async function openAs(store: KeyStore, key: Buffer, type: CollectionType): Promi
   return { type, pages: pages() };
 }
 
-/** Tries each type instead of sending TYPE, so the user needs only the right to the command that reads this collection. */
+/** Tries each type instead of sending TYPE, so the user needs permission only for the command that reads this collection. */
 export async function openCollection(store: KeyStore, key: Buffer): Promise<OpenCollection> {
   const denials: Error[] = [];
   for (const type of COLLECTION_TYPES) {

@@ -33,7 +33,7 @@ function valuesOf({ long, flags }: Option): readonly string[] {
 
 const NO_OPTION = { isOption: false, takesValue: false, values: [] };
 
-/** What may follow each command, by the words of the command. The empty text is the program itself. */
+/** The completions that may follow each command, keyed by the command's words. The empty string is the program itself. */
 type Choices = ReadonlyMap<string, readonly Choice[]>;
 
 /** Shortens a description to its first clause, because completions are lists. */

@@ -32,7 +32,7 @@ const DEFAULT_URL = `redis://127.0.0.1:${DEFAULT_PORT}`;
 /** `quoin up` starts three nodes on consecutive ports. */
 const DEFAULT_ADDRESSES = [0, 1, 2].map((index) => `127.0.0.1:${DEFAULT_PORT + index}`).join(',');
 const MAX_SEEDS = 64;
-/** How long commands on keys search for an HTTP server. A firewall may drop the packets, so that no refusal arrives. */
+/** How long commands on keys search for an HTTP server. A firewall may drop the packets, so that the connection attempt never fails. */
 const HTTP_SEARCH_MS = 1000;
 
 const NEEDS_HTTP =
@@ -159,7 +159,7 @@ function targetsOf(options: NodeOptions, io: CliIo): readonly Target[] {
   });
 }
 
-/** Addresses of the Redis protocol: the node that has answered, followed by those that the user typed. */
+/** Returns the Redis addresses: that of the node that has responded, followed by those that the user typed. */
 function redisSeeds({ seed }: SeedAnswer, targets: readonly Target[]): readonly [Seed, ...Seed[]] {
   return [seed, ...targets.filter(({ isHttp }) => isHttp !== true)];
 }
@@ -171,7 +171,7 @@ function typedPlace(http: string, target: Target, options: NodeOptions, io: CliI
   return { addresses: [address], login: scheme === undefined ? target : { ...target, tls } };
 }
 
-/** Runs `action` with commands of the Redis protocol for a cluster, and always closes the connections afterwards. */
+/** Runs `action` with a Redis protocol client for the cluster, and always closes its connections afterwards. */
 async function useCommands<Result>(
   location: CommandsOptions,
   action: (commands: Commands) => Promise<Result>,
@@ -238,7 +238,7 @@ export async function withCluster<Result>(
 
 const isNumber = (text: string): boolean => /^\d+$/.test(text);
 
-/** `text` is a name, or the number that SELECT takes. */
+/** Resolves `text`, which is a bucket name or the number that SELECT takes, to a bucket name. */
 async function bucketNameOf(text: string, cluster: ClusterClient): Promise<string> {
   if (!isNumber(text)) return text;
   const buckets = asList((await cluster.request('GET', '/v1/buckets')).buckets).map(asObject);
@@ -296,7 +296,8 @@ export async function readValue(
 ): Promise<Buffer | undefined> {
   const targets = targetsOf(options, io);
   const bucket = bucketIn(options, targets) ?? 'default';
-  // For a typed HTTP address, the Redis address that the node reports may lead to another cluster from this machine.
+  // The Redis shortcut is skipped if the user typed an HTTP address: from this machine, the Redis address that the node reports
+  // may lead to another cluster.
   if (!isNumber(bucket) && targets.every(({ isHttp }) => isHttp !== true)) {
     const { reply } = await askSeeds(targets, options.timeout, ['QUOIN.READ', bucket, key]);
     if (reply === null) return undefined;

@@ -15,7 +15,7 @@ export class Drafts {
   /** The files to replace. */
   readonly #paths: string[] = [];
 
-  /** Writes a draft durably. When that fails, all drafts are discarded. `mode` defaults to the mode of the present file. */
+  /** Writes a draft durably. When that fails, all drafts are discarded. `mode` defaults to the mode of the existing file. */
   add(path: string, text: string, mode?: number): void {
     // A symbolic link is kept, and the file that it points to is replaced.
     const target = existsSync(path) ? realpathSync(path) : path;

@@ -1,6 +1,6 @@
 /**
- * `quoin cluster reshard` for a store that gets fewer shards. The files go on listing the shards that are given up until these hold
- * nothing, because their nodes may have to start again. So an interrupted command can be repeated.
+ * `quoin cluster reshard` for reducing the number of shards. The files keep listing the shards that are being removed until these
+ * are empty, because their nodes may have to restart. So an interrupted command can be repeated.
  */
 import { existsSync } from 'node:fs';
 import { counted } from '../api/status/progress.js';
@@ -18,14 +18,14 @@ import { StoreFile } from './store-file.js';
 import { layoutIn } from './up/layout.js';
 import { shortenLayout } from './up/shard-changes.js';
 
-/** What lists the shards of a store. */
+/** The file or layout that lists the shards of a store. */
 export interface ShardList {
-  /** The file, as messages name it. */
+  /** The file's path, as shown in messages. */
   readonly path: string;
   readonly shards: readonly ShardDescription[];
-  /** Takes out all but the first shards. */
+  /** Removes all but the first `count` shards from the list. */
   shorten(count: number): Promise<void>;
-  /** What the operator has to do about the nodes of these shards. */
+  /** Returns the lines that tell the operator what to do about the nodes of the removed shards. */
   farewell(nodes: readonly ShardNode[]): readonly string[];
 }
 
@@ -80,7 +80,10 @@ export class NamedShards implements ShardList {
   }
 }
 
-/** Keeps the first `count` shards, which are half of the present ones, or as many as there are when the command is repeated. */
+/**
+ * Keeps the first `count` shards: half of the current ones, or all of them when the command is repeated. Returns whether the keys
+ * have finished moving.
+ */
 export async function keepShards(
   store: ShardedStore,
   { shards, leaving }: PresentShards,

@@ -5,7 +5,7 @@ import { QuoinError } from '../base/errors.js';
 export interface TypedHttpAddress {
   /** `host:port`. */
   readonly address: string;
-  /** Undefined: no scheme was typed. */
+  /** Undefined if no scheme was typed. */
   readonly scheme: 'http' | 'https' | undefined;
 }
 

@@ -19,9 +19,9 @@ export interface CliIo {
   readonly stderr: Output;
   readonly stdin: AsyncIterable<Uint8Array | string>;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** True when stdout is a terminal, so that progress can be drawn and questions can be asked. */
+  /** True when stdout is a terminal, so that progress can be drawn and the user can be prompted. */
   readonly interactive: boolean;
-  /** Returns the present size of that terminal. Absent: stdout is not one. */
+  /** Returns the current size of the terminal. Absent if stdout is not a terminal. */
   readonly terminalSize?: () => TerminalSize;
   /**
    * Calls back when the process is asked to stop (`stopping.ts` lists the ways). `again` is true from the second time on. Returns
@@ -32,7 +32,7 @@ export interface CliIo {
   onHangUp(callback: () => void): () => void;
 }
 
-/** What the file of a command receives: where to print, and where to leave an exit code other than 0. */
+/** The context of a command: where to print, and where to set an exit code other than 0. */
 export interface CliContext {
   readonly io: CliIo;
   /** Loads the program with all its commands. Usually only the command that runs is loaded. */

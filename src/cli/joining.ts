@@ -45,10 +45,10 @@ export async function joinCluster(joining: Joining): Promise<string> {
   return file;
 }
 
-/** The file that has the key until the certificate arrives. */
+/** The file that holds the private key until the certificate arrives. */
 const draftOf = (certificate: string): string => `${certificate}.key`;
 
-/** A token is valid for one key, and the cluster's answer may be lost. A repeated command therefore uses the same key. */
+/** A join token is valid for one private key, and the cluster's response may be lost. A repeated command therefore reuses the key. */
 function keyFor(certificate: string): KeyObject {
   const draft = draftOf(certificate);
   if (existsSync(draft)) return createPrivateKey(readFileSync(draft));

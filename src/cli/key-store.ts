@@ -4,7 +4,7 @@ import type { EntriesOptions, KeyedEntry } from '../client/bucket.js';
 import type { Change, WatchOptions } from '../client/changes.js';
 import type { KeyBucket } from '../client/key-bucket.js';
 
-/** The condition for writing a key. Undefined: it is always written. */
+/** The condition for writing a key, or undefined for an unconditional write. */
 export type PutCondition = 'absent' | 'present' | undefined;
 
 export interface KeyStore {

@@ -13,7 +13,7 @@ import { QuoinError } from '../base/errors.js';
 const VARIABLE = /\$(?:\$|\{([^}]*)\}|([A-Za-z_]\w*))/g;
 const VARIABLE_NAME = /^[A-Za-z_]\w*$/;
 
-/** Throws CONFIG_INVALID. */
+/** Returns the home directory. Throws CONFIG_INVALID if there is none. */
 function homeFor(key: string): string {
   let home = '';
   try {

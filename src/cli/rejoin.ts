@@ -19,7 +19,7 @@ export interface RejoinOptions {
   readonly logger: Logger;
   /** Runs the node until it has stopped. */
   readonly run: (configuration: NodeConfiguration) => Promise<void>;
-  /** True shows that the running node is a member: a removed one is never ready. */
+  /** Returns whether the node is ready. That proves that it is a member, because a removed node is never ready. */
   readonly isReady: () => boolean;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Forwards requests with a password to a coordinator, and streams the answers back. Clients drop the password when they are
+ * Forwards requests with a password to a coordinator, and streams the responses back. Clients drop the password when they are
  * redirected to another host or port (curl without `--location-trusted`, and `fetch` always).
  */
 import {

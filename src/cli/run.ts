@@ -114,8 +114,8 @@ async function createProgram(context: CliContext, argv: readonly string[]): Prom
 }
 
 /**
- * Returns the words up to the first one that should name a command but does not, or else all words. With the rest, a `--help`
- * after such a word would show the help of the command before it, as if the unknown command existed.
+ * Returns the arguments up to the first unknown command name, or all of them if there is none. Otherwise a later `--help` would
+ * show the help of the parent command, as if the unknown command existed.
  */
 function upToUnknownCommand(program: Command, argv: readonly string[]): readonly string[] {
   let command = program;

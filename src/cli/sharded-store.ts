@@ -1,4 +1,4 @@
-/** A sharded store as commands see it: its shards, and how far a change of their number is. */
+/** A sharded store as commands see it: its shards, and the progress of a resharding. */
 
 import { counted } from '../api/status/progress.js';
 import { asList, asObject } from '../base/json-values.js';
@@ -8,9 +8,9 @@ import type { CliIo } from './io.js';
 import { watchUntilOver } from './watching.js';
 
 export interface PresentShards {
-  /** The shards that the store is to have once its keys have moved. */
+  /** The shards that the store will have once its keys have moved. */
   readonly shards: readonly ShardDescription[];
-  /** Shards that it gives up, while they still hold something. */
+  /** The shards that are being removed and still hold data. */
   readonly leaving: readonly ShardDescription[];
   readonly isResharding: boolean;
 }
@@ -33,7 +33,7 @@ export class ShardedStore {
     };
   }
 
-  /** The keys begin to move to these shards. */
+  /** Starts moving the keys to these shards. */
   async reshard(shards: readonly ShardDescription[]): Promise<void> {
     await this.client.request('POST', '/v1/cluster/shards', { shards });
   }

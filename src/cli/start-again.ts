@@ -61,8 +61,8 @@ export async function superviseNode({ io, dataDirectory, args, warn }: Supervise
 }
 
 /**
- * The child process gets the settings that a node cannot give itself, before those that this process was started with. It stops when its channel
- * closes, so it does not outlive this process.
+ * Spawns the node with the runtime flags that it cannot set itself, followed by those that this process was started with. The
+ * child stops when its IPC channel closes, so it does not outlive this process.
  */
 function spawnNode(args: readonly string[]): ChildProcess {
   const script = process.argv[1] ?? '';

@@ -51,7 +51,10 @@ function isDetachedFromTerminal(environment: Environment): boolean {
   return !STANDARD_STREAMS.some((descriptor) => isatty(descriptor)) && hasTerminal();
 }
 
-/** Calls back when the parent is gone, unless it ended with a terminal whose closing does not concern this process. */
+/**
+ * Calls back when the parent process is gone, unless `outlived` says that it ended with a closing terminal that this process is
+ * meant to survive.
+ */
 function watchParent(parentId: number, outlived: () => boolean, callback: () => void): () => void {
   let gone = false;
   const timer = setInterval(() => {

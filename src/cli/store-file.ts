@@ -60,12 +60,12 @@ export class StoreFile {
     this.shards = shards;
   }
 
-  /** False: the file contains only the shards, and is the same for all nodes. */
+  /** True for the configuration of one node. False for a file that contains only the shards, and is the same for all nodes. */
   get isOfOneNode(): boolean {
     return !isShardFile(this.#text);
   }
 
-  /** Returns the text with additional shards. The present ones stay as they are written. */
+  /** Returns the text with additional shards. The existing ones keep their formatting. */
   textWith(added: readonly ShardDescription[]): string {
     if (!this.isOfOneNode)
       return `${this.#text.replace(/(\s|---)*$/, '')}\n---\n${shardFileText(added, this.shards.length)}`;
@@ -74,12 +74,12 @@ export class StoreFile {
     return document.toString();
   }
 
-  /** The node whose configuration this is. Undefined: the file is the same for all nodes. */
+  /** The node whose configuration this is, or undefined if the file is the same for all nodes. */
   get node(): string | undefined {
     return this.isOfOneNode ? parseConfiguration(this.#text, this.path).node.id : undefined;
   }
 
-  /** Returns the text with the first shards alone. These stay as they are written. */
+  /** Returns the text with only the first `count` shards, which keep their formatting. */
   textOfFirst(count: number): string {
     if (!this.isOfOneNode) return textOfFirstShards(this.#text, this.path, count);
     const document = parseDocument(this.#text);
@@ -88,7 +88,7 @@ export class StoreFile {
     return document.toString();
   }
 
-  /** The directory with the folders of all nodes. Undefined: this file is not in such a folder. */
+  /** The directory with the folders of all nodes, or undefined if this file is not in a node's folder. */
   get #folder(): string | undefined {
     const own = dirname(resolve(this.path));
     return basename(own) === this.node ? dirname(own) : undefined;

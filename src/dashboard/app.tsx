@@ -1,4 +1,4 @@
-/** The frame of the page: where you are, whether all is well, and the way to each view. */
+/** The frame of the page: the cluster's name and health, and the navigation between views. */
 import type { ComponentChildren } from 'preact';
 import { leave, overview, trouble } from './cluster.js';
 import { isLoginNeeded, userName } from './http.js';
@@ -37,7 +37,7 @@ function Health() {
   return healthy ? <span class="health good">Healthy</span> : <span class="health bad">Needs attention</span>;
 }
 
-/** Other nodes have the same page. The links work when this browser reaches them. */
+/** Shown when the node does not respond. It links to the dashboards of other nodes, which work if this browser can reach them. */
 function NotReachable() {
   const others = (overview.value?.nodes ?? []).filter(({ id, up }) => up && id !== overview.value?.self);
   return (

@@ -33,7 +33,7 @@ export function jsonOf(bytes: Uint8Array): JsonBytes {
   return textIn(bytes) ?? { base64: btoa(encodeLatin1(bytes)) };
 }
 
-/** Undefined: the bytes are not UTF-8. */
+/** Decodes the bytes, or returns undefined if they are not UTF-8. */
 function textIn(bytes: Uint8Array): string | undefined {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -42,7 +42,7 @@ function textIn(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Undefined: an editor for text would change the bytes, or not show them all. */
+/** Returns the bytes as text, or undefined if a text field would change them or hide some of them. */
 export function editableText(bytes: Uint8Array): string | undefined {
   const text = textIn(bytes);
   // A text field has no other ends of lines than \n.
@@ -52,7 +52,7 @@ export function editableText(bytes: Uint8Array): string | undefined {
 
 const hexOf = (byte: number): string => byte.toString(16).padStart(2, '0');
 
-/** In groups of four bytes, sixteen on a line. */
+/** Formats bytes as hexadecimal digits, in groups of four bytes and with sixteen bytes per line. */
 export function formatHex(bytes: Uint8Array): string {
   const lines: string[] = [];
   for (let start = 0; start < bytes.length; start += 16) {
@@ -62,14 +62,14 @@ export function formatHex(bytes: Uint8Array): string {
   return lines.join('\n');
 }
 
-/** Undefined: these are not whole bytes in hexadecimal digits. */
+/** Returns undefined unless the text consists of pairs of hexadecimal digits. */
 export function parseHex(text: string): Uint8Array<ArrayBuffer> | undefined {
   const digits = text.replace(/\s+/g, '');
   if (digits.length % 2 !== 0 || !/^[0-9a-f]*$/i.test(digits)) return undefined;
   return Uint8Array.from(digits.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16));
 }
 
-/** A key on one line: what cannot be seen is written as `\x00`. */
+/** Formats a key on one line, with unprintable bytes escaped as `\x00`. */
 export function visibleKey(json: JsonBytes): string {
   if (typeof json !== 'string')
     return Array.from(bytesOf(json), (byte) =>
@@ -91,18 +91,18 @@ export function parseKey(text: string): JsonBytes {
   );
 }
 
-/** Cuts a text that would be slow to lay out. */
+/** Truncates a text that would be slow to lay out. */
 export function shorten(text: string, maxLength = 300): string {
   return text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
 }
 
-/** A value for reading: unlike `visibleKey` it keeps backslashes, line feeds and tabs. */
+/** Formats a value for display. Unlike `visibleKey`, it keeps backslashes, line feeds and tabs. */
 export function visibleValue(json: JsonBytes): string {
   if (typeof json !== 'string') return visibleKey(json);
   return json.replace(/(?![\n\t\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, visibleKey);
 }
 
-/** The key as a part of a path. */
+/** Percent-encodes a key for use in a URL. */
 export function pathOf(json: JsonBytes): string {
   if (typeof json === 'string') return encodeURIComponent(json);
   return Array.from(bytesOf(json), (byte) => `%${hexOf(byte)}`).join('');

@@ -1,18 +1,18 @@
-/** What the page knows of the cluster. It is asked for again and again while the page is visible. */
+/** The cluster's state as the page knows it. It is polled while the page is visible. */
 import { computed, signal } from '@preact/signals';
 import type { Overview } from '../api/status/overview.js';
 import { joinRates, type NodeFigures, type Rates } from '../api/status/rate-series.js';
 import { askJson, Failure, isLoginNeeded, logOut, pause } from './http.js';
 
 const STATUS_MS = 2000;
-/** With many nodes an answer is more work for all of them. */
+/** The polling interval grows by this much per node, because each status request is work for all nodes. */
 const STATUS_MS_PER_NODE = 40;
 
 export const overview = signal<Overview | undefined>(undefined);
 export const rates = signal<Rates | undefined>(undefined);
-/** Why there are no rates: the user may not see them. */
+/** The error message if the user may not see the rates, or else empty. */
 export const ratesRefusal = signal('');
-/** Why the latest question about the cluster was not answered. */
+/** Why the latest status request failed, or undefined. */
 export const trouble = signal<Failure | undefined>(undefined);
 
 export const figures = computed<ReadonlyMap<string, NodeFigures>>(
@@ -36,19 +36,19 @@ async function askRates(): Promise<void> {
     rates.value = joinRates(before, latest);
     ratesRefusal.value = '';
   } catch (error) {
-    // What concerns the node as a whole is seen in its status, too.
+    // Only a missing permission is reported here. Failures of the whole node also show in the status request.
     if (error instanceof Failure && error.status === 403) ratesRefusal.value = error.message;
   }
 }
 
-/** Forgets the user, and what the page has shown to them. */
+/** Logs out, and discards the cluster data that the page has shown to the user. */
 export function leave(): void {
   logOut();
   overview.value = undefined;
   rates.value = undefined;
 }
 
-/** Asks for as long as the page is open. */
+/** Polls the status and the rates for as long as the page is open. */
 export async function followCluster(): Promise<never> {
   let ratesDueMs = 0;
   for (;;) {

@@ -8,7 +8,7 @@ import { bucketPath } from './keys.js';
 
 export const PAGE_ELEMENTS = 50;
 
-/** How each type and its elements are called. */
+/** The display names of each type and its elements. */
 export const COLLECTIONS = {
   hash: { title: 'hash', one: 'field', many: 'fields' },
   list: { title: 'list', one: 'element', many: 'elements' },

@@ -9,7 +9,7 @@ import { bucketPath } from './keys.js';
 import { linkTo } from './route.js';
 
 const KEPT_EXCHANGES = 100;
-/** Old replies are dropped beyond this, because the page lays out all of them. */
+/** Old replies are dropped beyond this total length, because the page lays out all of them. */
 const KEPT_CHARACTERS = 512 * 1024;
 
 interface ConsoleReply {

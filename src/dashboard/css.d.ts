@@ -1,2 +1,2 @@
-/** The build puts styles into the page. */
+/** Lets modules import style sheets, which the build inlines into the page. */
 declare module '*.css';

@@ -7,7 +7,7 @@ export type Form = 'json' | 'text' | 'hex';
 
 type Bytes = Uint8Array<ArrayBuffer>;
 
-/** A text field becomes slow with more lines. */
+/** Longer JSON is not formatted, because that many lines make the text field slow. */
 const MAX_FORMATTED_CHARACTERS = 512 * 1024;
 
 /** Returns undefined when the bytes cannot be shown in this form. */

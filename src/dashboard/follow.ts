@@ -25,7 +25,7 @@ export interface Follower {
   onStatus(failure: string): void;
 }
 
-/** Runs until the signal is aborted, or the user turns out to lack the right. */
+/** Runs until the signal is aborted, or the user turns out to lack the permission. */
 export async function followKeys(
   bucket: Bucket,
   prefix: JsonBytes,

@@ -1,4 +1,4 @@
-/** Requests to the node that the page comes from, in the name of the user who has logged in. */
+/** Sends requests to the node that served the page, as the user who has logged in. */
 import { signal } from '@preact/signals';
 
 interface Login {
@@ -6,15 +6,15 @@ interface Login {
   readonly password: string;
 }
 
-/** Only in the page's memory: it is gone when the page is. */
+/** The credentials are kept only in the page's memory, so they are gone when the page is closed or reloaded. */
 const login = signal<Login | undefined>(undefined);
 
-/** The node wants to know who asks. */
+/** Whether the node requires a login. */
 export const isLoginNeeded = signal(false);
 
 export const userName = (): string | undefined => login.value?.user;
 
-/** A request that was refused or failed. `status` 0: there was no answer. */
+/** A request that was rejected or failed. `status` is 0 if there was no response. */
 export class Failure extends Error {
   readonly status: number;
   readonly remedy: string;
@@ -55,13 +55,13 @@ async function send(path: string, init: RequestInit, who: Login | undefined): Pr
   return response;
 }
 
-/** Rejects with a `Failure` unless the node did what it was asked. */
+/** Sends a request, and rejects with a `Failure` unless it succeeds. */
 export async function ask(path: string, init: RequestInit = {}): Promise<Response> {
   const who = login.value;
   try {
     return await send(path, init, who);
   } catch (error) {
-    // An answer to an earlier login says nothing about the present one.
+    // A 401 for an earlier login says nothing about the current one.
     if (error instanceof Failure && error.status === 401 && who === login.value) isLoginNeeded.value = true;
     throw error;
   }

@@ -3,7 +3,7 @@
  * names and drop repeated ones, and the user would save that.
  */
 
-/** The indentation of deeper JSON would grow with the square of its size. */
+/** Deeper JSON is not formatted, because its indentation would grow with the square of its size. */
 const MAX_DEPTH = 32;
 
 /** Returns the tokens of an object or an array, and undefined for any other text. */

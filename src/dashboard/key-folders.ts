@@ -3,7 +3,7 @@
 export interface KeyRow {
   /** The whole key, or the prefix that the keys of a folder share. */
   readonly name: string;
-  /** Present for a folder. */
+  /** The number of keys in a folder. Absent for a key. */
   readonly count?: number;
   /** The folder may have more keys than `count`. */
   readonly isPartial?: boolean;
@@ -31,8 +31,8 @@ export const listFlat = (keys: Iterable<string>): KeyRow[] =>
   Array.from(keys, (name) => ({ name })).sort(byName);
 
 /**
- * Returns folders first, then keys. Where all keys of a folder are known, a single key stands for itself, and folders that hold only one folder are
- * joined, which saves clicks.
+ * Returns folders first, then keys. Where all keys of a folder are known, a folder with a single key is shown as that key, and
+ * folders that hold only one folder are joined, which saves clicks.
  */
 export function foldKeys(
   keys: Iterable<string>,

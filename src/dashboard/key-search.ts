@@ -13,7 +13,7 @@ import { describeKeys, isOrdered, type KeyFacts, type ListPosition, listKeys } f
 const ROWS_PER_STEP = 200;
 const KEYS_PER_STEP = 20_000;
 const BYTES_PER_STEP = 8 * 1024 * 1024;
-/** A folder is counted up to here before the listing jumps over it. */
+/** About this many keys of a folder are counted before the listing skips the rest of it. */
 const COUNTED_KEYS = 500;
 /** With more changed keys than this, listing again is cheaper than asking about each. */
 const MAX_PATCHED_KEYS = 1000;
@@ -39,7 +39,7 @@ export class KeySearch {
   readonly #bucket: Bucket;
   readonly #isFolded: boolean;
   readonly #ending = new AbortController();
-  /** As `toLatin1` writes it. */
+  /** The prefix, encoded by `toLatin1`. */
   readonly prefix: string;
   readonly rows = signal<readonly KeyRow[]>([]);
   readonly facts = signal<ReadonlyMap<string, KeyFacts>>(new Map());
@@ -70,7 +70,7 @@ export class KeySearch {
     return this.#enqueue(() => this.#listStep());
   }
 
-  /** Adds, removes or describes these keys again; undefined lists all again. */
+  /** Updates the listing for these changed keys. If `keys` is undefined, everything is listed again. */
   update(keys: readonly JsonBytes[] | undefined): Promise<void> {
     if (keys === undefined) return this.reload();
     return this.#enqueue(async () => {
@@ -148,7 +148,7 @@ export class KeySearch {
     this.hasMore.value = rows.length > this.#maxRows || this.#listing.position !== undefined;
   }
 
-  /** Describes the shown keys that `known` lacks, and forgets the facts of keys that are not shown. */
+  /** Fetches the metadata of the shown keys that `known` lacks, and drops that of keys that are not shown. */
   async #describeRows(known = this.facts.value): Promise<void> {
     const names = this.rows.value.filter(({ count }) => count === undefined).map(({ name }) => name);
     const missing = names.filter((name) => !known.has(name));

@@ -13,24 +13,24 @@ const DESCRIBED_CHARACTERS = 1024 * 1024;
 
 export interface KeyPage {
   readonly keys: readonly JsonBytes[];
-  /** Undefined: there are no more. */
+  /** Undefined if there are no more keys. */
   readonly cursor: string | undefined;
 }
 
 export interface StoredValue {
   readonly sizeBytes: number;
-  /** Undefined: the value is long and has not been fetched. */
+  /** Undefined if the value is long and has not been fetched. */
   readonly bytes: Uint8Array<ArrayBuffer> | undefined;
   /** The first bytes of a value that has not been fetched. */
   readonly start?: Uint8Array;
   /** Empty when it is not known. */
   readonly version: string;
-  /** Undefined: it stays. */
+  /** Undefined if the key does not expire, or its expiry is not known. */
   readonly expiresAtMs: number | undefined;
 }
 
 export interface KeyFacts extends Omit<KeyDetails, 'ttlMs'> {
-  /** By the browser's clock. It is null when the key does not expire. */
+  /** The expiry time by the browser's clock, or null if the key does not expire. */
   readonly expiresAtMs: number | null | undefined;
 }
 
@@ -43,7 +43,7 @@ interface Listing {
 export const bucketPath = (route: string, { name }: Bucket): string =>
   `/v1/${route}/${encodeURIComponent(name)}`;
 
-/** Only a bucket whose keys live together lists them in order at the cost of one page. */
+/** Only a bucket whose keys are kept together in one slot can list them in order at the cost of one page. */
 export const isOrdered = (bucket: Bucket): boolean => bucket.keys === 'together';
 
 export interface ListPosition {
@@ -70,7 +70,7 @@ export async function listKeys(
   return { keys, cursor: listing.cursor ?? undefined };
 }
 
-/** Returns the facts of each key, in order. */
+/** Returns the metadata (type, size and expiry) of each key, in order. */
 export async function describeKeys(
   bucket: Bucket,
   keys: readonly JsonBytes[],
@@ -97,7 +97,7 @@ export async function describeKeys(
   return facts;
 }
 
-/** Browsers take these for steps in the path, however they are written. */
+/** Browsers treat these keys as dot segments of the URL path, however they are encoded. */
 const isStep = (key: JsonBytes): boolean => key === '.' || key === '..';
 
 const placeOf = (bucket: Bucket, key: JsonBytes): string => `${bucketPath('kv', bucket)}/${pathOf(key)}`;
@@ -126,7 +126,8 @@ export async function readKey(
   { isWhole = false, expectedBytes = 0 } = {},
 ): Promise<StoredValue | undefined> {
   if (isStep(key)) {
-    // An operation cannot be cancelled after its first bytes.
+    // This key is read with a JSON operation, which cannot be cancelled after the first bytes, so a long value is not fetched at
+    // all.
     if (!isWhole && expectedBytes > LONG_VALUE_BYTES)
       return { sizeBytes: expectedBytes, bytes: undefined, version: '', expiresAtMs: undefined };
     const { found, value = '', version = '' } = await carryOut(bucket, { op: 'get', key });
@@ -157,8 +158,8 @@ export async function readKey(
 }
 
 /**
- * `known`: the value that the user has seen; undefined: there was none. In a linearizable bucket the write fails when the key has changed since. `ttl`:
- * a duration such as `30m`, `0` for none; undefined: that of the bucket.
+ * `known` is the value that the user has seen, or undefined if the key did not exist. In a linearizable bucket the write fails if
+ * the key has changed since. `ttl` is a duration such as `30m`, `0` for no TTL, or undefined for the bucket's default.
  */
 export async function writeKey(
   bucket: Bucket,
@@ -185,7 +186,7 @@ export async function writeKey(
   });
 }
 
-/** With a version, in a linearizable bucket, it fails when the key has changed since. */
+/** If a version is given and the bucket is linearizable, the deletion fails when the key has changed since that version. */
 export async function deleteKey(bucket: Bucket, key: JsonBytes, version = ''): Promise<void> {
   const isConditional = bucket.linearizable && version !== '';
   await carryOut(bucket, { op: 'delete', key, ...(isConditional && { ifVersion: version }) });

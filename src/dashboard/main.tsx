@@ -9,7 +9,7 @@ import './data.css';
 render(<App />, document.body);
 void followCluster();
 
-/** Seen while another tab is open. */
+/** Shows the cluster's name and health in the title, which is visible while another tab is active. */
 effect(() => {
   const { name = 'Quoin', verdict } = overview.value ?? {};
   document.title = verdict?.healthy === false ? `(!) ${name}` : name;

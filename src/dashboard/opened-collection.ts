@@ -1,4 +1,4 @@
-/** One page of the collection that is open, and the way to the other pages. */
+/** The current page of the open collection, and the navigation to its other pages. */
 import { signal } from '@preact/signals';
 import type { ElementJson, ElementPageJson } from '../api/status/key-details.js';
 import { toLatin1 } from './bytes.js';

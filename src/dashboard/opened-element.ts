@@ -54,7 +54,7 @@ export class OpenedElement {
   readonly element: ElementJson | undefined;
   /** The draft holds the value or the member, if the page can edit it. */
   readonly draft: Draft | undefined;
-  /** What the user types besides: the name of a new field, a score, or the fields of a new stream entry. */
+  /** The additional input: the name of a new field, a score, or the fields of a new stream entry. */
   readonly extra = signal('');
 
   constructor(collection: Collection, element?: ElementJson, content?: JsonBytes) {

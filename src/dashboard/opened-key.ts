@@ -40,7 +40,10 @@ function download(name: string, bytes: Uint8Array<ArrayBuffer>): void {
   URL.revokeObjectURL(url);
 }
 
-/** A key that expires goes on to do so at the same time, and one that stays does not get the time of its bucket. */
+/**
+ * Returns the `ttl` that preserves a key's expiry time on a write. A key without one gets `0`, so that the bucket's TTL does not
+ * apply.
+ */
 function keepTtl(expiresAtMs: number | undefined): string {
   return expiresAtMs === undefined ? '0' : `${Math.max(1, Math.round(expiresAtMs - Date.now()))}ms`;
 }
@@ -51,7 +54,7 @@ export class OpenedKey {
   readonly title: string;
   readonly facts = signal<KeyFacts | undefined>(undefined);
   readonly content = signal<Content>({ is: 'loading' });
-  /** As typed. While it is empty, the TTL stays as it is. */
+  /** The TTL as the user has typed it. While it is empty, the key's TTL stays unchanged. */
   readonly ttl = signal('');
   readonly action = new Action();
   /** Called after the user has changed the key. */
@@ -82,7 +85,7 @@ export class OpenedKey {
     try {
       const [facts] = await describeKeys(this.bucket, [this.name], ending);
       const type = facts?.type;
-      // A queue's key comes and goes with its elements, and stays a collection on the page meanwhile.
+      // The key of a queue disappears whenever it is empty. The page keeps showing it as a collection meanwhile.
       const isSame =
         before.is === 'collection' && (type === 'none' || type === before.opened.collection.type);
       let content: Content = before;

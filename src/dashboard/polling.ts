@@ -1,10 +1,10 @@
-/** Fetches a JSON resource again and again while a view is shown. */
+/** Polls a JSON resource while a view is shown. */
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { askJson, Failure, messageOf, pause } from './http.js';
 
 export interface Polled<Value> {
-  /** The latest value. It stays when a later request fails, unless the user has lost the right to it. */
+  /** The latest value. It is kept when a later request fails, unless the user has lost the permission to read it. */
   readonly value?: Value | undefined;
   readonly failure?: Failure;
 }

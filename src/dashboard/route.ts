@@ -1,11 +1,11 @@
-/** What the page shows is in the fragment of its address, so that links, reloads and the way back work: `#/keys/default?prefix=user:`. */
+/** The current view is stored in the URL fragment, so that links, reloads and the back button work: `#/keys/default?prefix=user:`. */
 import { signal } from '@preact/signals';
 
 export const VIEWS = ['overview', 'nodes', 'buckets', 'keys', 'console', 'slowlog'] as const;
 
 export type ViewName = (typeof VIEWS)[number];
 
-/** Both are written as `visibleKey` shows them. */
+/** The prefix and the key are escaped as by `visibleKey`. */
 export interface KeySelection {
   readonly prefix: string;
   /** The key that is open. */
@@ -27,7 +27,7 @@ function parseRoute(fragment: string): Route {
   try {
     decoded = bucket === undefined ? undefined : decodeURIComponent(bucket);
   } catch {
-    // A typed address; there is no such bucket.
+    // The user typed a malformed URL. The undecoded name then matches no bucket.
   }
   return {
     view,

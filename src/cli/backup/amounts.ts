@@ -4,9 +4,9 @@ import type { CliIo } from '../io.js';
 import { LOGGED_EVERY_MS, type ProgressLine, startProgress } from '../up/progress.js';
 
 const SIZES = ['bytes', 'KB', 'MB', 'GB', 'TB'];
-/** The interval on a terminal. A log gets fewer lines, and none about short operations. */
+/** The interval between progress updates on a terminal. Other output gets fewer lines, and none for short operations. */
 const SHOWN_EVERY_MS = 200;
-/** Before this time the remaining time cannot be estimated. */
+/** The remaining time is estimated only after this much time has elapsed. */
 const FORETOLD_AFTER_MS = 2000;
 
 export function sizeText(sizeBytes: number): string {

@@ -1,6 +1,7 @@
 /**
- * An archive: a folder of backups that follow the cluster, each from its start until the next one is complete. A file's name is
- * the time at which it was started. It ends in `.part` until the file contains its first moment.
+ * An archive is a folder of continuous backups, each of which follows the cluster from its start until the next one is complete.
+ * A moment is a point in time that can be restored. A file's name is the time at which it was started. It ends in `.part` until
+ * the file contains its first moment.
  *
  * Invariant: a file is removed only when a later one has all moments that are to be kept.
  */
@@ -16,7 +17,7 @@ import { type BackupQuery, failureOfFile, requestBackup } from './writing.js';
 const SUFFIX = '.follow.quoin';
 /** Time between two moments, unless `quoin archive --every` sets another. */
 export const DEFAULT_EVERY_MS = 2000;
-/** A node that is asked for shorter intervals names moments as fast as it can. */
+/** A node that is asked for a shorter interval records moments as fast as it can. */
 const SHORTEST_EVERY_MS = 250;
 
 export interface ArchivedMoment extends BackupMoment {
@@ -48,7 +49,7 @@ interface Surroundings {
   readonly before: ArchivedMoment | undefined;
   /** The first moment after the time. */
   readonly after: ArchivedMoment | undefined;
-  /** The interval at which the archive named moments then. */
+  /** The interval between the archive's moments at that time. */
   readonly everyMs: number;
 }
 
@@ -56,7 +57,7 @@ interface Surroundings {
 async function surroundingsIn(file: string, atMs: number, io: CliIo): Promise<Surroundings> {
   let before: ArchivedMoment | undefined;
   let everyMs: number | undefined;
-  // Older files do not contain the interval. It is estimated from the distance of the moments before.
+  // Older files do not contain the interval, so it is estimated from the gap between the preceding moments.
   let stepMs = DEFAULT_EVERY_MS;
   try {
     for await (const piece of readBackup(bytesOf(file, io))) {
@@ -92,8 +93,8 @@ async function surroundingsOf(folder: string, atMs: number, io: CliIo): Promise<
 }
 
 /**
- * Returns whether the archive knows everything that happened until `atMs`. It does not after its last moment, nor between two
- * moments that are further apart than its interval explains.
+ * Returns whether the archive has everything that happened until `atMs`. This is not the case after its last moment, or between
+ * two moments that are further apart than its interval explains.
  */
 function isCovered(atMs: number, { before, after, everyMs }: Surroundings): boolean {
   if (before === undefined) return false;

@@ -36,7 +36,7 @@ export function hasExpired({ expiresAtMs }: Pick<SpooledRecord, 'expiresAtMs'>):
   return expiresAtMs !== 0 && expiresAtMs <= Date.now();
 }
 
-/** Returns the value of a large string. */
+/** Joins the chunks of a large string into its value. */
 export function joinChunks({ metadata, elements }: RecordGroup, { length }: PiecesHead): Buffer {
   const chunks: Buffer[] = [];
   let joinedBytes = 0;
@@ -51,7 +51,7 @@ export function joinChunks({ metadata, elements }: RecordGroup, { length }: Piec
 }
 
 export interface WrittenCollection {
-  /** A collection with no element left is not written. */
+  /** False if the collection has no live element, in which case it is not written. */
   readonly isWritten: boolean;
   /** Number of elements in the backup, including expired fields. */
   readonly foundCount: number;
@@ -61,7 +61,7 @@ export class CollectionWriter {
   readonly #commands: Commands;
   readonly #writer: RecordWriter;
   readonly #onProgress: () => void;
-  /** The value of each record is the field. */
+  /** The TTLs of hash fields, which `finish` sets. The value of each record is the field name. */
   readonly #fieldTtls = new SortedSpool();
   #fieldTtlCount = 0;
 

@@ -1,7 +1,8 @@
 /**
  * Keeps the numbers of Redis's databases (`db7` with the id 7) in a restore, because applications select them by number.
  *
- * A cluster gives out ids in order, and never twice. So a database gets its number back by creating the buckets of all free numbers before it.
+ * A cluster assigns bucket ids in order and never reuses one. So a database gets its number back by creating the buckets of all
+ * free numbers before it.
  */
 import { formatDatabaseName, isNumberedDatabase } from '../../base/databases.js';
 import { LIMITS } from '../../base/limits.js';

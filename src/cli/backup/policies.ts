@@ -3,12 +3,12 @@ import type { JsonObject } from '../../base/json-values.js';
 import { formatDuration, formatSize } from '../../server/configuration/index.js';
 import type { BucketDescription, QuorumPolicy } from '../../store/types.js';
 
-/** The n of a bucket that does not set it, if groups have that many members. */
+/** The default `n` of a bucket, provided that groups have that many members. */
 const DEFAULT_REPLICAS = 3;
-/** What the HTTP API leaves out of a description. */
+/** The default values of the properties that the HTTP API omits from a bucket's description. */
 const UNSET: JsonObject = { maxIdle: '0s', maxMemory: '0b', eviction: 'noeviction', history: '0b' };
 
-/** Leaves out the counts that were never set, so that they keep following the size of the cluster. */
+/** Omits `n`, `r` and `w` if they were never set explicitly, so that they keep adapting to the size of the cluster. */
 function toQuorumProperties(policy: QuorumPolicy, groupSize: number): JsonObject {
   const { readRepair, hintedHandoff, antiEntropy, firstFound = false, durable = false } = policy;
   // Older backups do not say whether n was set, so an n that differs from the default is kept too.

@@ -32,7 +32,7 @@ export interface BackupSummary {
   readonly head: BackupHead;
   /**
    * Number of keys by bucket id. The elements of collections are keys of a hidden bucket, where an inline collection counts as one.
-   * The pieces of strings do not count.
+   * The chunks of large strings do not count.
    */
   readonly keys: ReadonlyMap<number, number>;
   readonly totalKeys: number;
@@ -62,7 +62,7 @@ export class Tally {
     this.#keys.set(bucketId, (this.#keys.get(bucketId) ?? 0) + 1);
   }
 
-  /** The values of other buckets, and those of elements, may be any bytes. */
+  /** Returns whether the bucket can hold collections. The values of other buckets, and those of elements, may be arbitrary bytes. */
   #holdsCollections(bucketId: number): boolean {
     const bucket = this.#head?.buckets.find(({ id }) => id === bucketId);
     return bucket !== undefined && replicationOf(bucket).linearizable;
@@ -80,7 +80,7 @@ export interface BackupPart {
   readonly moment?: number;
 }
 
-/** Yields the pieces to restore, without anything newer than the moment. */
+/** Yields the parts of the backup to restore, omitting anything newer than `moment`. */
 export async function* piecesOf(
   { file, moment }: BackupPart,
   io: CliIo,

@@ -7,7 +7,7 @@
 import type { Commands } from '../../client/commands.js';
 import type { Words } from '../../client/redis-transport.js';
 
-/** Few enough for a slow cluster to write them all within the time of one call. */
+/** Small enough that a slow cluster can write a whole batch within the timeout of one call. */
 const BATCH_COMMANDS = 4096;
 const BATCH_BYTES = 8 * 1024 * 1024;
 /** A pipeline takes no further write once it has this many commands. */

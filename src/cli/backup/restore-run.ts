@@ -27,7 +27,7 @@ export interface RestoredKeys {
 
 export interface RestoreRunOptions {
   readonly commands: Commands;
-  /** By the bucket ids of the backup. */
+  /** The target buckets, by bucket id in the backup. */
   readonly targets: ReadonlyMap<number, Target>;
   readonly warn: (text: string) => void;
   /** Called often while staged records are written. */
@@ -88,7 +88,7 @@ export class RestoreRun {
     this.#keys.set(target, (this.#keys.get(target) ?? 0) + 1);
   }
 
-  /** Returns whether a key is restored, and counts it if not. */
+  /** Returns whether the key is to be restored. If not, it is counted as expired or skipped. */
   #admits(target: Target, record: SpooledRecord): boolean {
     if (hasExpired(record)) this.#expired++;
     else if (record.key.length <= LIMITS.maxKeyBytes) return true;
@@ -105,7 +105,7 @@ export class RestoreRun {
       this.#options.warn(`key ${shownKey(key)} of bucket '${from.name}' ${problem}`);
   }
 
-  /** Writes the staged records, and removes the marks, because the restore is then complete. */
+  /** Writes the staged records, and then removes the marker keys of the incomplete restore. */
   async finish(staging: Staging): Promise<RestoredKeys> {
     const { commands, targets, warn, onProgress } = this.#options;
     for (const { record, hasElements } of staging.keys()) {

@@ -20,11 +20,11 @@ import { prepareTargets, renamesIn } from './targets.js';
 export interface RestoreOptions {
   readonly client: Pick<ClusterClient, 'map' | 'request'>;
   readonly commands: Commands;
-  /** Undefined: all buckets. */
+  /** The buckets to restore, or undefined for all of them. */
   readonly buckets: readonly string[] | undefined;
   readonly replaces: boolean;
   readonly isQuiet: boolean;
-  /** For an archive, the moment to restore. Undefined: the latest. */
+  /** For an archive, the moment to restore, or undefined for the latest. */
   readonly atMs: number | undefined;
   /** Restore the nearest moment if the archive does not cover the given one. */
   readonly takesNearest: boolean;
@@ -58,7 +58,10 @@ function wantedBuckets(
   });
 }
 
-/** Returns the part to restore, with its moment. A plain backup contains its moment, which is then undefined here. */
+/**
+ * Returns the part to restore, with its moment. For a plain backup the moment is undefined here, because the file itself records
+ * it.
+ */
 async function chosenPart(
   file: string,
   io: CliIo,
@@ -89,7 +92,7 @@ class Restore {
   #amounts: Amounts | undefined;
   /** Number of keys by bucket id. Undefined for a pipe, which cannot be read ahead. */
   #keys: ReadonlyMap<number, number> | undefined;
-  /** Size of the direct records: in all as far as it is known, and of those that are written. */
+  /** Size of the records that need no staging: the total known so far, and the part already written. */
   #directBytes = 0;
   #writtenDirectBytes = 0;
   /** Size of all that is to be written. Undefined until the backup has been read to its end. */

@@ -90,14 +90,14 @@ export class SortedSpool {
   #file: { readonly directory: TemporaryDirectory; readonly descriptor: number } | undefined;
   #fileBytes = 0;
   readonly #runs: { readonly start: number; readonly end: number }[] = [];
-  /** Size of the records that `drain` has not passed yet. */
+  /** Size of the records that `drain` has not consumed yet. */
   pendingBytes = 0;
 
   constructor(maxMemoryBytes = MEMORY_BYTES) {
     this.#maxMemoryBytes = maxMemoryBytes;
   }
 
-  /** Copies the record. */
+  /** Stores a copy of the record under `name`. */
   put(name: Buffer, record: SpooledRecord): void {
     const text = name.toString('latin1');
     const encoded = encodeRecord(record);

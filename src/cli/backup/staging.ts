@@ -23,7 +23,7 @@ import { replicationOf } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 
-/** The order of the records of one collection. */
+/** The sort order of the kinds of records within one collection. */
 const METADATA = 0;
 const REMOVED_RANGE = 1;
 const ELEMENT = 2;
@@ -73,7 +73,7 @@ export class Staging {
     return !this.#isArchive && record.moment === 0 && findPrefix(record, bucket) === undefined;
   }
 
-  /** Keeps a record that is not direct. Records of other buckets are ignored. */
+  /** Stages a record for which `isDirect` is false. Records of buckets that are not restored are ignored. */
   add(record: SpooledRecord): void {
     const { bucketId, key } = record;
     if (!this.#buckets.has(ownerIdOf(bucketId))) return;

@@ -16,7 +16,7 @@ import { describeChangedNumber, type NamedBucket, planDatabases } from './databa
 import { findPolicyDifferences, toNewBucket } from './policies.js';
 
 export interface Target {
-  /** The bucket that the backup has. */
+  /** The source bucket, as described in the backup. */
   readonly from: BucketDescription;
   readonly name: string;
   readonly ttlMs: number;
@@ -56,7 +56,10 @@ export function checkHoldsCollections(
     );
 }
 
-/** Writes the mark. While a large collection is written, the mark names it, so that the next run can remove its elements. */
+/**
+ * Writes the key that marks an incomplete restore. While a large collection is written, the value names it, so that the next run
+ * can remove its elements.
+ */
 export async function writeMark(
   commands: Commands,
   { name, mark }: Target,
@@ -67,7 +70,10 @@ export async function writeMark(
   await commands.in(name).bring([['SET', RESTORE_MARK_KEY, [mark, ...parts].join(' ')]]);
 }
 
-/** Has the cluster remove the elements of the collection that a mark names, with a removal marker that has already expired. */
+/**
+ * Makes the cluster remove the elements of the unfinished collection that the mark names, by writing a removal marker that has
+ * already expired.
+ */
 async function removeUnfinished(bucket: Commands, [, id, key]: readonly string[]): Promise<void> {
   if (id === undefined || key === undefined) return;
   const marker = leftOverKey(collectionPrefix(0, Buffer.from(id, 'hex'))).subarray(slotPrefix(0).length);

@@ -33,7 +33,7 @@ export interface BackupQuery {
   readonly address: string;
   readonly login: Login;
   readonly buckets: readonly string[];
-  /** Follow the cluster, and name a moment at this interval. */
+  /** If set, the backup keeps following the cluster and records a restorable moment at this interval. */
   readonly everyMs?: number;
 }
 

@@ -18,7 +18,10 @@ interface ArchiveOptions extends NodeOptions {
 
 const PAUSE_MS = 1000;
 
-/** Starts a file. Resolves when the file is complete. `ended` resolves when the file is stopped, or with the error that ended it. */
+/**
+ * An archive file that has its first moment and is still being written. `ended` resolves when the file is stopped, or with the
+ * error that ended it.
+ */
 interface Begun {
   readonly ended: Promise<Error | undefined>;
   readonly stop: AbortController;

@@ -14,7 +14,7 @@ interface BackupOptions extends NodeOptions {
   readonly json?: boolean;
 }
 
-/** If the node that makes the backup fails, another node can make it. */
+/** Number of attempts. If the node that makes the backup fails, the next attempt can use another node. */
 const TRIES = 3;
 
 export function collect(text: string, before: readonly string[] = []): string[] {

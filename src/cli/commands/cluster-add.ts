@@ -27,7 +27,7 @@ interface AddOptions {
   readonly json?: boolean;
 }
 
-/** Returns the error that ended the node, if its log has one after this size. */
+/** Returns the fatal error in the node's log, if there is one. */
 function failureOf({ id, logPath }: NodeLayout): QuoinError | undefined {
   if (statSync(logPath, { throwIfNoEntry: false }) === undefined) return undefined;
   const error = failureIn(readFileSync(logPath, 'utf8').split('\n'));

@@ -34,7 +34,7 @@ function checkLeaving(status: ClusterStatus, id: string): NodeStatus {
     const ids = status.nodes.map((candidate) => candidate.id).join(', ');
     throw new QuoinError('NOT_FOUND', `there is no node '${id}'; there are ${ids}`);
   }
-  // A node that has died while leaving can be given up.
+  // A node that has died while leaving may be removed again, this time as a node that is down.
   if (node.leaving && node.up)
     throw new QuoinError('WRONG_ARGUMENTS', `node '${id}' is leaving already`, { remedy: SEE_STATUS });
   return node;
@@ -58,7 +58,7 @@ function untilGone(
   });
 }
 
-/** A node that has left ends by itself. Resolves when it has ended, or after a time limit. */
+/** A node that has left the cluster exits by itself. Resolves when it has exited, or after a timeout. */
 async function untilEnded(http: string, login: Login): Promise<void> {
   const deadline = performance.now() + END_TIMEOUT_MS;
   const answers = (): Promise<boolean> =>

@@ -29,7 +29,7 @@ function plannedNode(text: string, before: readonly PlannedNode[]): PlannedNode[
   return [...before, { id, zone, weight: Number(weight) }];
 }
 
-/** Returns the map from an answer of `GET /v1/cluster`, with the parts that a placement needs. */
+/** Parses the cluster map from a response to `GET /v1/cluster`, with the parts that a placement needs. */
 function mapIn(answer: JsonObject): ClusterMap {
   if (answer.epoch === null) throw new QuoinError('STARTING', 'the cluster has not formed yet');
   const groups = asList(answer.groups).map(asObject);

@@ -1,4 +1,4 @@
-/** `quoin cluster raise-level`: ends an update. */
+/** `quoin cluster raise-level`: completes a rolling upgrade by raising the cluster's level. */
 import type { Command } from 'commander';
 import { type ConnectionOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, printJson, printLine } from '../io.js';

@@ -91,7 +91,7 @@ function withShards(
   ];
 }
 
-/** Returns the present file, or undefined when there is none. Throws when the file belongs to another store. */
+/** Reads the store's current file, or returns undefined if there is none. Throws if the file belongs to another store. */
 function readPresent(path: string, shards: readonly ShardDescription[]): StoreFile | undefined {
   if (!existsSync(path)) return undefined;
   const file = new StoreFile(path);
@@ -128,9 +128,9 @@ async function reshardLocal(
 ): Promise<readonly ShardDescription[]> {
   const { shards = [], nodes } = layoutIn(dir);
   const isAhead = shards.length > before.shards.length;
-  // An earlier command has given up shards, and has ended before it took them out of the layout.
+  // An earlier command removed shards from the store, but was interrupted before it removed them from the layout.
   if (isAhead && nodes.length < nodesOf(shards).length) await shortenLayout(dir, before.shards.length);
-  // An earlier command has added these shards, and has ended before the keys were moved.
+  // An earlier command added these shards, but was interrupted before the keys had moved.
   else if (isAhead || (before.isResharding && shards.length === before.shards.length)) return shards;
   return await doubleLayout(
     dir,
@@ -139,7 +139,7 @@ async function reshardLocal(
   );
 }
 
-/** Returns the directory of the `quoin up` that runs the store. Undefined: the operator runs its nodes. */
+/** Returns the directory of the `quoin up` that runs the store, or undefined if the operator runs its nodes. */
 function localDirectory({ address }: ClusterClient, options: ReshardOptions): string | undefined {
   const dir = options.dir ?? localClusterAt(address);
   if (dir !== undefined && supervisorOf(dir) !== undefined) return resolve(dir);
@@ -147,7 +147,7 @@ function localDirectory({ address }: ClusterClient, options: ReshardOptions): st
   throw new QuoinError('NOT_FOUND', `no quoin up runs the store in ${shortPath(options.dir)}`);
 }
 
-/** Checks the number of shards that the user asks for. The present one is that of a command which is repeated. */
+/** Validates the requested number of shards. The current number is accepted, so that an interrupted command can be repeated. */
 function checkCount(present: number, { shards: wanted, add }: ReshardOptions): void {
   if (wanted === undefined || wanted === present || wanted === 2 * present) return;
   if (add !== undefined && 2 * wanted === present)

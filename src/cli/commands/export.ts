@@ -42,7 +42,7 @@ export function addExportCommand(program: Command, { io }: CliContext): void {
     .addHelpText('after', HELP)
     .action(async (text: string, options: ExportOptions) => {
       const url = parseRedisUrl(text, options, io);
-      // An address without its scheme would otherwise become the name of a file.
+      // Rejects an address without a scheme, which would otherwise be taken for a file name.
       if (url === undefined && (text === '-' || /:\d+(\/\d*)?$/.test(text)))
         throw new QuoinError(
           'USAGE',

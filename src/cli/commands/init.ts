@@ -162,7 +162,7 @@ ${join(shortPath(dir), first!.id, AUTHORITY_DIRECTORY)} signs all certificates: 
   );
 }
 
-/** Finds the authority in a directory of `quoin init`, in that of a node, or in its own. */
+/** Finds the certificate authority. `dir` may be the output of `quoin init`, a node's directory, or the authority's own directory. */
 function authorityIn(dir: string): Authority {
   const places = [dir, join(dir, AUTHORITY_DIRECTORY), join(dir, 'n1', AUTHORITY_DIRECTORY)];
   const place = places.find((one) => existsSync(join(one, 'ca.key')));

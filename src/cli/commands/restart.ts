@@ -37,7 +37,7 @@ function chosenOf(nodes: readonly NodeLayout[], ids: readonly string[]): readonl
   });
 }
 
-/** Two of these commands at a time could stop two nodes at a time. */
+/** Takes a lock, because two concurrent restarts could stop two nodes at once. */
 function lockCluster(dir: string): DirectoryLock {
   try {
     return lockDirectory(dir);

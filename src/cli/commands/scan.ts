@@ -23,7 +23,7 @@ interface Found {
   readonly version?: number;
 }
 
-/** In order if an option needs that: it costs more. */
+/** Yields the keys. Uses an ordered scan only if an option requires it, because that costs more. */
 async function* find(bucket: KeyStore, prefix: Buffer, options: ScanOptions): AsyncIterable<Found> {
   const { from, to, reverse = false, values = false, limit } = options;
   if (from === undefined && to === undefined && !reverse && !values) {

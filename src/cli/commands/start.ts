@@ -101,7 +101,7 @@ async function fileOf(options: StartOptions): Promise<string | undefined> {
   return await joinCluster({ file: configFile, contacts, token, overrides });
 }
 
-/** A node that joins itself would start a cluster of its own. */
+/** Rejects a `--join` with the node's own address, because the node would start a cluster of its own. */
 function checkJoin(configuration: NodeConfiguration): void {
   const own = toPeerAddress(configuration);
   if (configuration.cluster.join.includes(own))
@@ -111,7 +111,10 @@ function checkJoin(configuration: NodeConfiguration): void {
     );
 }
 
-/** A joining node may have to wait until the cluster admits it. Its log shows the reason. */
+/**
+ * Waits until the node has left the starting phase or has ended. A joining node may have to wait until the cluster admits it; its
+ * log shows the reason.
+ */
 async function untilServing(node: Pick<NodeServer, 'state'>, ending: Promise<unknown>): Promise<void> {
   let hasEnded = false;
   const ended = ending.then(() => {
@@ -198,8 +201,8 @@ export function addStartCommand(program: Command, context: CliContext): void {
         if (again) process.kill(process.pid, 'SIGKILL');
       });
       let service: ServedNode | undefined;
-      // `service` changes when the node restarts for a repair, so the listener reads the variable each time.
-      // Also without certificates: a service that is told to read its files again must not stop.
+      // `service` changes when the node restarts for a repair, so the listener reads the variable each time. The listener is
+      // installed even without certificates, because a reload signal must not stop the process.
       const forgetHangUps = io.onHangUp(() => service?.reloadCertificates?.());
       const run = async (current: NodeConfiguration): Promise<void> => {
         const { serveNode } = await import('../../embed/serve.js');

@@ -35,7 +35,7 @@ interface ListedUser {
 const ALL_RULES = ['~*', '&*', '+@all'];
 const PASSWORD_BYTES = 24;
 
-/** Connects to the node of a data directory, with the login that the node has left there. */
+/** Returns the address of the node that runs in a data directory, with the local login that the node has stored there. */
 function localNode(dataDir: string, options: NodeOptions, io: CliIo): Seed {
   const { address, isEncrypted, password } = readLocalAccess(dataDir);
   // The certificate need not contain the address that this machine uses, so it is not checked.
@@ -105,7 +105,7 @@ async function readPassword(file: string): Promise<Buffer> {
   }
 }
 
-/** Rules that only say where a user has access allow the usual commands there. */
+/** Returns the user's rules. If the given rules name no commands, the usual commands are added. */
 function rulesOf(rules: readonly string[]): readonly string[] {
   if (rules.length === 0) return USUAL_RULES;
   const nameCommands = rules.some((rule) => /^([+-]|allcommands|nocommands|\()/i.test(rule));

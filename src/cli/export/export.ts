@@ -28,7 +28,7 @@ export interface ExportJob {
 export interface ExportedBucket {
   readonly name: string;
   readonly database: number;
-  /** The number of keys: before the export as DBSIZE gives it, and afterwards as they were copied. */
+  /** The number of keys: the result of DBSIZE before the export, and the number of copied keys afterwards. */
   keys: number;
 }
 

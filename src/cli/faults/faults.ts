@@ -9,9 +9,9 @@ export interface Faults {
   readonly jitterMs?: number | undefined;
   /** Limit of the bandwidth. */
   readonly bytesPerSecond?: number | undefined;
-  /** Slicer: average size of the pieces into which data is cut. */
+  /** Slicer: average size of the chunks into which data is cut. */
   readonly sliceBytes?: number | undefined;
-  /** Pause after each piece. */
+  /** Pause after each chunk. */
   readonly sliceDelayMs?: number | undefined;
   /** Age at which connections are reset, counted from the start of this fault at the earliest. */
   readonly resetAfterMs?: number | undefined;

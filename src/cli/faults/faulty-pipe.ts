@@ -1,20 +1,20 @@
 /**
  * One direction of a connection through a `FaultProxy`. Data from the source waits in a queue until the faults let it pass. As
- * with TCP on a bad network, data may arrive late, slowly or in pieces, but is never lost, repeated or reordered.
+ * with TCP on a bad network, data may arrive late, slowly or fragmented, but is never lost, repeated or reordered.
  *
- * Invariant: the queue exceeds `MAX_QUEUED_BYTES` by one chunk at most. Beyond that limit the source is not read, so that it
- * notices a slow receiver.
+ * Invariant: the queue exceeds `MAX_QUEUED_BYTES` by one chunk at most. Beyond that limit the source is not read, which applies
+ * backpressure to it.
  */
 import type { Socket } from 'node:net';
 import type { Faults } from './faults.js';
 
 /** Allows 20 MiB per second at a latency of 50 ms. */
 const MAX_QUEUED_BYTES = 1024 * 1024;
-/** With limited bandwidth, each write has the amount of this period. Whole chunks would be followed by long pauses. */
+/** With limited bandwidth, each write carries this many milliseconds' worth of data. Writing whole chunks would cause long pauses. */
 const BANDWIDTH_STEP_MS = 20;
 
 interface Piece {
-  /** Undefined: the source has ended its side of the connection. */
+  /** Undefined if the source has ended its side of the connection. */
   readonly bytes: Buffer | undefined;
   readonly dueMs: number;
 }
@@ -25,7 +25,7 @@ export class FaultyPipe {
   #faults: Faults;
   readonly #queue: Piece[] = [];
   #queuedBytes = 0;
-  /** When the last piece of the queue is due. Later pieces are due at this time at the earliest, so that none overtakes it. */
+  /** When the last queued chunk is due. Later chunks are due no earlier, so that none overtakes it. */
   #lastDueMs = 0;
   /** Earliest time of the next write that bandwidth and slicer allow. */
   #freeMs = 0;
@@ -62,7 +62,7 @@ export class FaultyPipe {
     this.#send();
   }
 
-  /** Sends all pieces that are due, and sets a timer for the next one. */
+  /** Sends all chunks that are due, and sets a timer for the next one. */
   #send(): void {
     clearTimeout(this.#timer);
     while (this.#faults.timeoutMs === undefined && !this.#target.writableNeedDrain) {

@@ -12,10 +12,10 @@ import { type Snapshot, SnapshotCopy, visitKeys } from './snapshot-copy.js';
 
 /** Further differences are only counted. */
 const MAX_KEPT_DIFFERENCES = 10_000;
-/** A write that is on its way to Quoin makes a key differ for a moment. */
+/** Pauses before differing keys are compared again, because a write in flight to Quoin makes a key differ briefly. */
 const RECHECK_PAUSES_MS = [100, 300, 1000];
 const PAGE_KEYS = 1000;
-/** With this much, the filter of a file's keys misses fewer than one extra key in a million. */
+/** At this size, the Bloom filter of a file's keys misses fewer than one extra key in a million. */
 const FILTER_BYTES_PER_KEY = 8;
 
 export class CheckResult {
@@ -35,7 +35,7 @@ export class CheckResult {
   }
 }
 
-/** Adds the keys of these databases' buckets that `isInSource` does not know. */
+/** Reports as extra those keys in the buckets of these databases for which `isInSource` is false. */
 async function addExtraKeys(
   job: ImportJob,
   result: CheckResult,
@@ -110,7 +110,7 @@ export async function checkFile(job: ImportJob, snapshot: Snapshot): Promise<Che
     if (fingerprint === undefined) return;
     result.keyCount++;
     inFile.add(key.key, database);
-    // A view would keep a large part of the file in memory.
+    // The key is copied, because a view would keep a large part of the file in memory.
     page.keys.push(Buffer.from(key.key));
     page.fingerprints.push(fingerprint);
   });

@@ -50,7 +50,7 @@ async function takeFingerprints(
 export interface ExpectedKeys {
   readonly database: number;
   readonly keys: readonly Buffer[];
-  /** What the source has for each key. */
+  /** The source's fingerprint of each key. */
   readonly fingerprints: readonly (Fingerprint | undefined)[];
   /** The time of the fingerprints. */
   readonly nowMs: number;

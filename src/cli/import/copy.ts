@@ -22,7 +22,7 @@ export async function withSnapshotFile<Result>(
   io: CliIo,
   use: (snapshot: Snapshot) => Promise<Result>,
 ): Promise<Result> {
-  // What is not a file may be an address that lacks its scheme, and has a password.
+  // A path that does not exist may be an address without its scheme, so any password in it is hidden.
   if (path !== '-' && !existsSync(path))
     throw new QuoinError('NOT_FOUND', `there is no file ${withoutLogin(path)}`, {
       remedy: 'Name an RDB file, or a server as redis://host:port.',

@@ -1,4 +1,4 @@
-/** Decides which bucket takes each database of the source, and which keys that bucket cannot hold. */
+/** Decides which bucket receives each database of the source, and which keys that bucket cannot hold. */
 import { isNumberedDatabase } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -12,13 +12,13 @@ export interface Destination {
   /** The argument of SELECT. */
   readonly bucket: string;
   readonly name: string;
-  /** Whether a transaction may have any keys of the bucket. */
+  /** Whether a transaction may span arbitrary keys of the bucket. */
   readonly hasTransactions: boolean;
-  /** Eventual buckets hold strings alone. */
+  /** False for eventual buckets, which hold only strings. */
   readonly hasCollections: boolean;
 }
 
-/** The two keys are in different slots. */
+/** Tests whether a bucket supports cross-slot transactions (the two keys are in different slots) and collections. */
 const PROBE = [['MULTI'], ['EXISTS', 'a'], ['EXISTS', 'b'], ['EXEC'], ['LLEN', 'a']];
 
 export class Destinations {
@@ -49,7 +49,10 @@ export class Destinations {
     return this.only === undefined || database === this.only;
   }
 
-  /** Returns the databases that have a bucket whatever the source holds: the chosen ones, or else those of the cluster. */
+  /**
+   * Returns the databases that map to a bucket regardless of the source's content: those that the user chose, or else the
+   * cluster's numbered databases.
+   */
   listDefaults(): number[] {
     if (this.only !== undefined) return [this.only];
     if (this.#renamed.size > 0) return [...this.#renamed.keys()];
@@ -111,7 +114,7 @@ export function checkKeyType(key: Buffer, isString: boolean, destination: Destin
   return `with collections, which the eventual bucket ${destination.name} cannot hold`;
 }
 
-/** Like `checkKeyType`, but also looks at the value. This takes the chunks of a chunked one. */
+/** Like `checkKeyType`, but also checks the value. This consumes the chunks of a chunked value. */
 export function checkKey({ key, value }: RdbKey, destination: Destination): string | undefined {
   if (value.type === 'unsupported') return `with ${value.reason}`;
   for (const chunk of listChunks(value))

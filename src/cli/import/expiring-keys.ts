@@ -1,8 +1,10 @@
 /**
- * Finds the replicated commands that may meet a key which Quoin has expired too early.
+ * Finds the replicated commands that may access a key which Quoin has expired too early.
  *
- * A replica of Redis keeps an expired key until its master deletes it. Quoin expires keys by its clock, and a command arrives some time
- * after the master ran it. An INCR or PERSIST from just before the expiry would then find no key. So a command on a key or field that has
+ * A replica of Redis keeps an expired key until its master deletes it. Quoin expires keys by its clock, and a command arrives
+ * some time
+ * after the master ran it. An INCR or PERSIST from just before the expiry would then find no key. So a command on a key or field
+ * that has
  * ever had a TTL is preceded by a probe of that TTL, and the key is copied again if it was missing or about to expire.
  */
 import type { Words } from '../../client/redis-transport.js';
@@ -13,9 +15,12 @@ import type { RdbKey } from '../rdb/values.js';
 import { KeyFilter } from './key-filter.js';
 import type { ReplicatedCommand } from './replication-stream.js';
 
-/** A false positive costs one probe. They stay rare up to some ten million names. */
+/** Size of the Bloom filter. A false positive costs one probe, and they stay rare up to about ten million names. */
 const FILTER_BYTES = 16 * 1024 * 1024;
-/** Names are not tied to their database or hash, so they stay valid when a key is renamed or moved. */
+/**
+ * The filter's namespace for hash fields. Names are not tied to their database or hash, so they stay valid when a key is renamed
+ * or moved.
+ */
 const FIELDS = 1;
 
 /** The result of these commands does not depend on what the key held. */
@@ -34,7 +39,7 @@ function listFields({ name, words }: ReplicatedCommand): readonly Buffer[] {
   return name === 'hsetex' ? listed.filter((_, at) => at % 2 === 0) : listed;
 }
 
-/** Returns whether the reply to a probe shows a key or field that may have been missing within `elapsedMs` of it. */
+/** Returns whether the reply to a TTL probe shows a key or field that is missing, or expires within `elapsedMs`. */
 export function mayHaveExpired(reply: RespValue | undefined, elapsedMs: number): boolean {
   if (Array.isArray(reply)) return reply.some((ttl) => mayHaveExpired(ttl, elapsedMs));
   return reply !== -1 && !(typeof reply === 'number' && reply > elapsedMs);
@@ -43,7 +48,10 @@ export function mayHaveExpired(reply: RespValue | undefined, elapsedMs: number):
 export class ExpiringKeys {
   readonly #filter = new KeyFilter(FILTER_BYTES);
 
-  /** Notes the TTLs of a key that is copied. Use the result in its place: it notes those of chunks as they are taken. */
+  /**
+   * Records the TTLs of a key that is copied. Use the returned key instead of `copied`: it records the TTLs in chunks as they are
+   * consumed.
+   */
   observe(copied: RdbKey): RdbKey {
     const { key, value, expiresAtMs } = copied;
     if (expiresAtMs !== 0) this.#filter.add(key);

@@ -25,7 +25,7 @@ import { admitKey, prepareScanCopy } from './scan-copy.js';
 
 const STATUS_EVERY_MS = 1000;
 const ROUND_PAUSE_MS = 1000;
-/** The shortest pause between two passes over a source that does not replicate. */
+/** The shortest pause between two passes over a source that is followed by SCAN instead of replication. */
 const PASS_PAUSE_MS = 1000;
 
 export type FollowStatus =
@@ -34,7 +34,7 @@ export type FollowStatus =
       /** The bytes of the replication stream that Quoin lacks, or undefined while a master does not answer. */
       readonly lagBytes: number | undefined;
     }
-  /** A pass over a source that does not replicate has ended. */
+  /** A SCAN pass has ended, for a source that is followed without replication. */
   | { readonly changedKeys: number; readonly passMs: number };
 
 export interface FollowListener {
@@ -51,7 +51,7 @@ function pause(durationMs: number, signal: AbortSignal): Promise<void> {
 class Following {
   readonly #job: ImportJob;
   readonly #listener: FollowListener;
-  /** The first request to stop lets the import catch up, and the second one ends it. */
+  /** The first stop request aborts `#stop`, which lets the import catch up. The second aborts `#abort`, which ends it at once. */
   readonly #stop = new AbortController();
   readonly #abort = new AbortController();
   readonly #claimed = new Map<number, Destination>();
@@ -208,7 +208,10 @@ class Following {
   }
 }
 
-/** Followers read single keys from the source, and a missing right must show before anything is written. */
+/**
+ * Checks that the user may read single keys from the source, as followers do, so that a missing permission shows before anything
+ * is written.
+ */
 async function checkReadRights(job: ImportJob, source: RedisServer): Promise<void> {
   for (const connection of source.connect(job.connections)) {
     const request = [['MULTI'], ['INFO', 'replication'], ['DUMP', EMPTY], ['PTTL', EMPTY], ['EXEC']];

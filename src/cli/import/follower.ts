@@ -110,7 +110,10 @@ export class Follower {
     }
   }
 
-  /** After a restart or a failover the server has another history, until the link has continued in it. */
+  /**
+   * Returns whether the position belongs to the stream being followed. After a restart or a failover the server has another
+   * replication id, until the link has resumed with it.
+   */
   #isOfStream({ id }: ReplicationPosition): boolean {
     return id === undefined || id === this.link.replicationId;
   }

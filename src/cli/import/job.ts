@@ -1,4 +1,4 @@
-/** What the steps of an import share. */
+/** The state and options that all steps of an import share. */
 import type { CliIo } from '../io.js';
 import type { Connections } from '../redis/connection.js';
 import type { SkipPolicy } from '../redis/report.js';
@@ -34,7 +34,7 @@ export class CopyResult {
   }
 }
 
-/** A source that has been inspected, so that what it cannot give is known before anything is written. */
+/** A source that has been inspected, so that keys that cannot be imported are known before anything is written. */
 export interface PreparedCopy {
   /** The databases that have keys to import. */
   readonly databases: ReadonlySet<number>;

@@ -7,7 +7,7 @@ const MAX_WORDS = 2 ** 27;
 export class KeyFilter {
   readonly #words: Uint32Array;
 
-  /** The system provides the memory page by page, as it is used. */
+  /** The operating system allocates the memory lazily, page by page. */
   constructor(sizeBytes: number) {
     this.#words = new Uint32Array(Math.min(Math.ceil(sizeBytes / 4), MAX_WORDS));
   }

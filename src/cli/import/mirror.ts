@@ -1,9 +1,10 @@
 /**
- * The buckets that `--follow` keeps equal to the source. They are emptied before each full copy, so a bucket is claimed only if that
+ * The buckets that `--follow` keeps equal to the source. They are emptied before each full copy, so a bucket is claimed only if
+ * that
  * destroys nothing of the user's: it has no keys that the source lacks, `--replace` was given, or an earlier run has filled it.
  *
- * A file in the user's state directory remembers the earlier run. Once that run was stopped in order, the application may have begun to
- * write to the bucket, so the file counts only while the bucket has as many keys as it had then.
+ * A file in the user's state directory remembers the earlier run. Once that run was stopped cleanly, the application may have
+ * begun to write to the bucket, so the file counts only while the bucket has as many keys as it had then.
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -52,8 +53,9 @@ export class Mirror {
   }
 
   /**
-   * Claims the buckets of these databases and of the earlier run, and empties all claimed buckets. Nothing changes if one is refused.
-   * `mayHaveLostData` is for an empty source that may have restarted. A replica would drop its data, but that may be the only copy.
+   * Claims the buckets of these databases and of the earlier run, and empties all claimed buckets. Nothing changes if one cannot
+   * be claimed. `mayHaveLostData` is for an empty source that may have restarted. A replica would drop its data, but that may be
+   * the only copy.
    */
   async reset(databases: Iterable<number>, mayHaveLostData = false): Promise<void> {
     const { destinations } = this.#job;
@@ -97,7 +99,7 @@ export class Mirror {
     return destination;
   }
 
-  /** Notes that the import was stopped in order. */
+  /** Records that the import was stopped cleanly, with the number of keys in each bucket. */
   async finish(): Promise<void> {
     const sizes = new Map<number, number>();
     for (const [database, destination] of this.claimed)

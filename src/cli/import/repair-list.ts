@@ -6,7 +6,7 @@
  */
 import { FullSyncNeeded } from '../redis/replication-link.js';
 
-/** Counts 64 bytes for each key besides its name. */
+/** Memory limit for the keys that are ahead. Each key counts 64 bytes besides its name. */
 const MAX_TRACKED_BYTES = 256 * 1024 * 1024;
 const KEY_OVERHEAD_BYTES = 64;
 
@@ -19,7 +19,7 @@ const toId = (database: number, key: Buffer): string => `${database}:${key.toStr
 
 export class RepairList {
   readonly #stale = new Map<string, TrackedKey>();
-  /** In the order of the offsets. */
+  /** The keys that are ahead of the stream, ordered by offset. */
   readonly #ahead = new Map<string, TrackedKey & { readonly offset: number }>();
   #aheadBytes = 0;
 
@@ -61,7 +61,10 @@ export class RepairList {
       throw new FullSyncNeeded('too many keys had to be copied again');
   }
 
-  /** A flush has also removed the keys that were copied from a later state. */
+  /**
+   * Marks the keys that are ahead as stale, because replaying a flush has removed them too, although they were copied from a
+   * later state.
+   */
   markFlushed(database: number): void {
     for (const tracked of this.#ahead.values())
       if (tracked.database === database) this.markStale(database, [tracked.key]);

@@ -1,8 +1,8 @@
 /**
  * Replays replicated commands of one database in a bucket.
  *
- * Invariant: a command is sent at most once. When it fails, its outcome is unknown, or it may have met an expired key, its keys are
- * marked as stale, and their values are copied from the source. So a failover neither loses nor repeats an increment.
+ * Invariant: a command is sent at most once. When it fails, its outcome is unknown, or it may have accessed an expired key, its
+ * keys are marked as stale, and their values are copied from the source. So a failover neither loses nor repeats an increment.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { Words } from '../../client/redis-transport.js';
@@ -69,7 +69,8 @@ export class ReplayBatch {
     const repairs = this.#repairs;
     const ahead = keys.filter((key) => repairs.isAhead(database, key, command.offset)).length;
     if (ahead > 0 && ahead === keys.length) return;
-    // All keys are copied together. Otherwise two keys that commands keep joining could be copied in turns for ever.
+    // All keys of the command are copied together. Otherwise two keys that commands keep using together could be copied
+    // alternately forever.
     if (ahead > 0 || COPIED.test(command.name) || keys.some((key) => repairs.isStale(database, key))) {
       repairs.markStale(database, keys);
       return;

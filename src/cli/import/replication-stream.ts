@@ -18,7 +18,7 @@ export interface ReplicatedCommand {
 const lineBytes = (count: number): number => String(count).length + 3;
 
 export class ReplicationStream {
-  /** The offset behind the commands that have been returned. */
+  /** The stream offset after the commands that have been returned. */
   offset: number;
   readonly #reader = new RespReader((value) => this.#add(value));
   #parsedOffset: number;

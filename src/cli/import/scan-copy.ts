@@ -1,4 +1,7 @@
-/** Imports from a server that does not replicate, with SCAN and DUMP. Each key is copied as it is when it is read. */
+/**
+ * Imports with SCAN and DUMP, from a server that does not allow replication. Each key is copied in the state that it has when it
+ * is read.
+ */
 import { Amounts } from '../backup/amounts.js';
 import type { RdbKey } from '../rdb/values.js';
 import { asArray } from '../redis/connection.js';
@@ -23,7 +26,7 @@ export function admitKey(
     unsupported.add(reason, dumped.key);
     return undefined;
   }
-  // The check has taken the chunks.
+  // The check has consumed the chunks, so a chunked value is decoded again.
   return key?.value.type === 'chunked' ? decodeKey(dumped) : key;
 }
 
@@ -126,7 +129,7 @@ async function copyParts(
   } finally {
     amounts.end();
   }
-  // The size of a value shows only in its dump.
+  // The size of a value is known only from its dump, so more unsupported keys may have been found while copying.
   unsupported.enforce(job, 'the other keys were imported');
   result.skipped = unsupported.count;
   return result;

@@ -17,7 +17,7 @@ export interface Snapshot {
   readonly input: RdbInput;
 }
 
-/** Signals, progress and replication links are served after this many keys. */
+/** The import yields to the event loop after this many keys, so that signals, progress and replication links are served. */
 const KEYS_PER_TICK = 2048;
 
 type Visit = (
@@ -68,7 +68,7 @@ export class SnapshotCopy implements PreparedCopy {
   readonly databases = new Set<number>();
   /** The number of keys that the snapshots have in the selected databases. */
   keyCount = 0;
-  /** The database in which the replication stream behind each snapshot begins. */
+  /** For each snapshot, the database that is selected at the start of the replication stream that follows it. */
   readonly streamDatabases: number[] = [];
   readonly #job: ImportJob;
   readonly #snapshots: readonly Snapshot[];

@@ -11,7 +11,7 @@ export interface RdbInput {
 }
 
 const WINDOW_BYTES = 1024 * 1024;
-/** The greatest string of Redis has 512 MiB. A damaged length must not allocate more. */
+/** The largest string in Redis is 512 MiB. A damaged length must not allocate more. */
 const MAX_READ_BYTES = 520 * 1024 * 1024;
 const FIRST_SPECIAL_STRING = 0xc0;
 const COMPRESSED_STRING = 0xc3;

@@ -47,7 +47,7 @@ export class RdbFileReader {
   readonly extras = new Set<string>();
   /** The database of the key that was yielded last. */
   database = 0;
-  /** The database in which the replication stream behind this snapshot begins. */
+  /** The database that is selected at the start of the replication stream that follows this snapshot. */
   streamDatabase = 0;
   readonly #name: string;
   readonly #input: RdbInput;
@@ -113,7 +113,7 @@ export class RdbFileReader {
         const key = cursor.string();
         const value = readRdbValue(cursor, type, this.#version);
         yield { key, expiresAtMs, value };
-        // The next record begins behind the chunks that the caller has not taken.
+        // Skips the chunks that the caller has not consumed, to reach the next record.
         if (value.type === 'chunked') for (const _ of listChunks(value));
         expiresAtMs = 0;
       }

@@ -9,7 +9,7 @@ import { DiskFile } from './disk-file.js';
 import { computeChecksum, OPCODE } from './file-reader.js';
 import { DUMP_FOOTER_BYTES, readDumpVersion } from './values.js';
 
-/** The version of Redis 5.0 to 6.2. */
+/** The RDB version of Redis 5.0 to 6.2. */
 const LOWEST_VERSION = 9;
 const BUFFER_BYTES = 1024 * 1024;
 

@@ -110,7 +110,7 @@ function skipArray(cursor: RdbCursor): void {
   }
 }
 
-/** Decodes a count and its items in chunks. Each chunk is given to `decode` behind `header` and a count of its own. */
+/** Decodes a count and its items in chunks. Each chunk is passed to `decode` prefixed with `header` and its own count. */
 function* readCounted<Chunk extends object>(
   cursor: RdbCursor,
   header: Buffer,
@@ -165,7 +165,7 @@ function isDecodable(rdbType: number, version: number): boolean {
   return rdbType !== RDB_TYPE.valkeyExpiringHash && KNOWN_TYPES.has(rdbType);
 }
 
-/** Reads the value at the cursor. The cursor is behind a chunked value once all of its chunks have been taken. */
+/** Reads the value at the cursor. The cursor moves past a chunked value only once all of its chunks have been consumed. */
 export function readRdbValue(cursor: RdbCursor, rdbType: number, version: number): RdbValue {
   if (!isDecodable(rdbType, version)) throw new UnknownType(`${rdbType} is not a known type of value`);
   if (rdbType === RDB_TYPE.module)

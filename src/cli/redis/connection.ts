@@ -12,7 +12,7 @@ import { failureOf } from '../../client/resp-failure.js';
 import { RespError, type RespValue } from '../../client/resp-reader.js';
 
 export interface RetryPolicy {
-  /** The time for a connection attempt, and for each reply. */
+  /** The timeout for a connection attempt, and for each reply. */
   readonly timeoutMs: number;
   /** Returns whether to try again after failing for this long. */
   mayRetry(failedForMs: number): boolean;
@@ -26,7 +26,7 @@ export interface ServerAddresses {
 }
 
 const RETRY_PAUSE_MS = 250;
-/** A request is retried for this many times the timeout, which is a minute by default. */
+/** A request is retried for this multiple of the timeout, which comes to a minute by default. */
 const RETRIED_TIMEOUTS = 4;
 const REDIS_REMEDIES = {
   login: 'Give the password in the URL, as in redis://user:password@host:6379, or in QUOIN_REDIS_PASSWORD.',
@@ -126,7 +126,7 @@ export class Connection {
     }
   }
 
-  /** Sends a pipeline that may run twice, until none of its replies is a transient error. Other error replies are returned. */
+  /** Sends an idempotent pipeline, and retries until none of its replies is a transient error. Other error replies are returned. */
   async retry(database: string, commands: readonly Words[]): Promise<RespValue[]> {
     let failingSinceMs: number | undefined;
     for (;;) {
@@ -145,7 +145,7 @@ export class Connection {
     }
   }
 
-  /** Runs one command that may run twice, and rejects if its reply is an error. */
+  /** Runs one idempotent command with retries, and rejects if its reply is an error. */
   async call(database: string, ...words: Words): Promise<RespValue> {
     const [reply = null] = await this.retry(database, [words]);
     if (reply instanceof RespError) throw this.toError(reply);

@@ -10,7 +10,7 @@ import { FullSyncNeeded } from './replication-link.js';
 
 const SCAN_COUNT = '1000';
 const MAX_BATCH_KEYS = 256;
-/** The number of keys in a pipeline follows the size of the values, so that its replies have about this size. */
+/** The number of keys in a pipeline adapts to the size of the values, so that its replies have about this size. */
 const BATCH_BYTES = 8 * 1024 * 1024;
 const MAX_SHOWN_KEY_BYTES = 80;
 
@@ -69,7 +69,7 @@ export class KeyReader {
     return [...String(info).matchAll(/^db(\d+):/gm)].map(([, number]) => Number(number));
   }
 
-  /** Yields every key that exists from the first page to the last. Redis may list a key twice; Quoin does not. */
+  /** Yields every key that exists throughout the scan. Redis may list a key twice; Quoin does not. */
   async *scan(database: string): AsyncGenerator<Buffer[], void, undefined> {
     let cursor = '0';
     do {

@@ -16,12 +16,12 @@ import { asArray, type Connection } from './connection.js';
 import { quoteKey } from './key-reader.js';
 
 const PIPELINE_COMMANDS = 2000;
-/** Counts 32 bytes for each word besides its length, which also bounds the elements in a pipeline. */
+/** Size limit of a pipeline. Each argument counts 32 bytes besides its length, which also bounds the number of elements. */
 const PIPELINE_BYTES = 1024 * 1024;
 const WORD_OVERHEAD_BYTES = 32;
-/** The elements of one command. A node serves nothing else during a command. */
+/** Maximum number of elements in one command, because a node serves nothing else while it runs a command. */
 const COMMAND_ELEMENTS = 1000;
-/** Redis allows later times than Quoin can store. Those become this one, which is after the year 250,000. */
+/** Redis allows later expiry times than Quoin can store. They are capped at this one, which is after the year 250,000. */
 export const MAX_EXPIRY_MS = 8e15;
 const MAX_FIELD_EXPIRY_MS = 2 ** 48 - 1;
 /** The reply to an XADD that is repeated. */
@@ -79,7 +79,7 @@ export class KeyWriter {
       const failure = Array.isArray(reply) ? asArray(reply).find(isFailure) : reply;
       if (!isFailure(failure)) continue;
       const { code, message, remedy } = this.#connection.toError(failure);
-      // EXEC has no key, and follows a command that has.
+      // EXEC has no key, so the key of the preceding command is reported.
       const key = commands[index]![1] ?? commands[index - 1]?.[1] ?? '';
       throw new QuoinError(code, `cannot write ${quoteKey(Buffer.from(key))}: ${message}`, { remedy });
     }

@@ -21,12 +21,12 @@ import { authCommand, isTransient, toLoginError, toRedisError, unreachableRedis 
 const SILENCE_MS = 60_000;
 const ACK_EVERY_MS = 1000;
 const RECONNECT_PAUSE_MS = 500;
-/** When this much of the stream waits on disk, the socket is not read until all of it has been taken. */
+/** When this much of the stream is buffered on disk, the socket is not read until all of it has been consumed. */
 const MAX_BACKLOG_BYTES = 16 * 1024 ** 3;
 const MAX_LINE_BYTES = 64 * 1024;
 const READ_BYTES = 256 * 1024;
 
-/** The master does not serve replicas, or not this user. */
+/** The master rejects replication, either in general or for this user. */
 export class ReplicationRefused extends Error {}
 
 /** The copy cannot be continued, and needs a new snapshot. The message says why. */
@@ -158,7 +158,10 @@ export class ReplicationLink {
     return this.#takenBytes < this.#backlog.sizeBytes;
   }
 
-  /** Returns the next bytes of the stream, or none. Throws the failure of the link once all that it has received is taken. */
+  /**
+   * Returns the next bytes of the stream, or an empty buffer. If the link has failed, throws that error once all received bytes
+   * have been consumed.
+   */
   take(): Buffer {
     const bytes = this.#backlog.read(this.#takenBytes, READ_BYTES);
     if (bytes.length === 0 && this.#failure !== undefined) throw this.#failure;
@@ -205,7 +208,7 @@ export class ReplicationLink {
     if (this.#isStreaming) this.#socket?.send(['REPLCONF', 'ACK', String(this.#acknowledgedOffset)]);
   }
 
-  /** Bytes can arrive after the files were closed, when their descriptors may already belong to other files. */
+  /** Throws if the link is closed: bytes can still arrive then, when the file descriptors may already belong to other files. */
   #store(file: DiskFile, bytes: Buffer): void {
     if (this.#isClosed) throw new QuoinError('CLOSED', 'the replication link is closed');
     file.write(bytes);

@@ -1,9 +1,9 @@
-/** Names what would make a working cluster faster, as far as its status shows it. */
+/** Derives performance advice from the status of a working cluster. */
 import type { ClusterStatus, NodeStatus } from '../../api/status/summary.js';
 
-/** An event loop that has work for this share of the time is a whole core, and requests wait for it. */
+/** An event loop that is busy for this share of the time saturates its core, and requests queue up. */
 const BUSY_SHARE = 0.9;
-/** A bucket whose keys live together is the cause if it gets this share of the node's requests. */
+/** A bucket whose keys are kept together counts as the cause if it gets this share of the node's requests. */
 const CAUSE_SHARE = 0.5;
 
 function busyShareOf({ load }: NodeStatus): number {

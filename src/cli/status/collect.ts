@@ -11,7 +11,7 @@ import type { ClusterClient } from '../../client/cluster-client.js';
 const NODE_TIMEOUT_MS = 2000;
 const BUSY_NODE_TIMEOUT_MS = 6000;
 
-/** Asks every node of the map for its part. If one of them has a newer map, all nodes of that map are asked instead. */
+/** Requests each node's view of the cluster. If one of them has a newer map, all nodes of that map are queried instead. */
 export async function clusterStatus(
   cluster: Pick<ClusterClient, 'map' | 'login'>,
   timeoutMs: number,

@@ -18,7 +18,7 @@ import type { LoadReport } from './load-process.js';
 import type { Supervisor } from './supervisor.js';
 
 const Stub = makeGenericClientConstructor(serviceDefinition('quoin.v1.Supervisor'), 'Supervisor');
-/** Longer than the time in which a node may stop. */
+/** Longer than the time that a node may take to stop. */
 const ANSWER_TIMEOUT_MS = 30_000;
 
 type NodeList = Awaited<ReturnType<Supervisor['list']>>;

@@ -1,11 +1,11 @@
 /**
- * A process whose clients load a cluster: `quoin bench --supervised`. It reports its measurements each second, and ends when it
+ * A load generator process: `quoin bench --supervised`. It reports its measurements each second, and ends when it
  * is asked to, or when this process is gone.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { entryPath } from '../up/node-process.js';
 
-/** How long the last answers may take after the process was asked to stop. */
+/** How long the last responses may take after the process was asked to stop. */
 const STOP_GRACE_MS = 10_000;
 const MESSAGE_KEPT_CHARACTERS = 1000;
 

@@ -1,4 +1,4 @@
-/** Counts the commands that a node has executed in all its processes, because each process starts at 0. */
+/** Counts the commands that a node has executed across restarts, because the counter of each process starts at 0. */
 import { isWildcardHost, splitAddress } from '../../base/address.js';
 
 const ANSWER_TIMEOUT_MS = 2000;

@@ -15,7 +15,7 @@ import type { Credentials } from '../../security/credentials.js';
 import type { Supervisor } from './supervisor.js';
 
 const SERVICE = 'quoin.v1.Supervisor';
-/** The right that every method needs, because each one lets its caller run or end programs. */
+/** The permission that every method requires, because each one lets its caller run or end programs. */
 const RIGHT = 'quoin.supervisor';
 
 export interface SupervisorServerOptions {

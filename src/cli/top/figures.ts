@@ -1,4 +1,4 @@
-/** The figures of the dashboard, from any node of the cluster. */
+/** Fetches the dashboard's statistics from any node of the cluster. */
 
 import type { Overview } from '../../api/status/overview.js';
 import { joinRates, type Rates } from '../../api/status/rate-series.js';
@@ -6,7 +6,7 @@ import { QuoinError } from '../../base/errors.js';
 import type { JsonObject } from '../../base/json-values.js';
 import type { ClusterClient } from '../../client/cluster-client.js';
 
-/** A user without the right to the rates sees the rest. */
+/** Ignores NOT_PERMITTED, so that a user who may not read the rates still sees the rest. */
 function unlessForbidden(error: unknown): undefined {
   if (!(error instanceof QuoinError) || error.code !== 'NOT_PERMITTED') throw error;
 }
@@ -15,7 +15,7 @@ export class ClusterFigures {
   readonly #cluster: Pick<ClusterClient, 'request'>;
   #overview: Overview | undefined;
   #rates: Rates | undefined;
-  /** Why the latest update failed; '': it did not. */
+  /** Why the latest update failed, or the empty string if it succeeded. */
   failure = '';
 
   constructor(cluster: Pick<ClusterClient, 'request'>) {
@@ -42,7 +42,7 @@ export class ClusterFigures {
     if (rates !== undefined) this.#rates = joinRates(this.#rates, rates as JsonObject & Rates);
   }
 
-  /** One object with the latest rates alone. */
+  /** The statistics as one JSON object, with only the latest rates. */
   get json(): JsonObject {
     const { reads, writes, errors, readMs, writeMs, nodes, buckets } = this.#rates ?? {};
     return {

@@ -10,7 +10,7 @@ import type { ClusterFigures } from './figures.js';
 
 type Mark = 'good' | 'bad' | 'faint' | 'plain';
 
-/** How lines are marked. */
+/** The styles that can be applied to a line. */
 export type Marks = Readonly<Record<Mark, (text: string) => string>>;
 
 interface Line {
@@ -32,7 +32,7 @@ const EMPTY: Line = { text: '' };
 const BARS = '▁▂▃▄▅▆▇█';
 const MOST_BARS = 72;
 const LEAST_NODES = 3;
-/** Where the terminal is low, the buckets get this many rows. */
+/** On a terminal with few rows, this many are reserved for the buckets. */
 const BUCKET_ROWS = 6;
 
 /** Breaks a text between words. */
@@ -49,7 +49,7 @@ function wrapped(text: string, columns: number, mark: Mark): Line[] {
   return [...lines, line].map((one) => ({ text: one, mark }));
 }
 
-/** The last hour as a row of bars, each as high as the highest rate in its time. */
+/** Draws the last hour as a row of bars, each as high as the highest rate in its interval. */
 export function barsOf(rates: readonly number[], columns: number): string {
   const highest = Math.max(...rates, 1);
   const width = Math.min(columns, rates.length);
@@ -117,7 +117,7 @@ function nodeLines(overview: Overview, rates: Rates | undefined, rows: number): 
   ];
 }
 
-/** Buckets that are in use, or cannot be used. */
+/** Returns the table of the buckets that have traffic or are not fully available. */
 function bucketLines({ verdict }: Overview, rates: Rates | undefined): Line[] {
   const figures = new Map(rates?.buckets.map((bucket) => [bucket.name, bucket]));
   const rows = verdict.buckets
@@ -154,7 +154,7 @@ export function drawTop(
     ...(rates === undefined ? [] : rateLines(rates, columns)),
   ];
   const buckets = bucketLines(overview, rates);
-  // Its head and its last line are not nodes.
+  // Two rows of the node table are not nodes: its header and its last line.
   const nodeRows = Math.max(LEAST_NODES, rows - head.length - Math.min(buckets.length, BUCKET_ROWS) - 2);
   return [...head, ...nodeLines(overview, rates, nodeRows), ...buckets]
     .slice(0, rows)

@@ -1,10 +1,10 @@
-/** Shows a picture on a screen of its own, again and again. The terminal is left as it was. */
+/** Redraws the display periodically on the terminal's alternate screen, and restores the terminal afterwards. */
 import { asError } from '../../base/errors.js';
 import type { CliIo, TerminalSize } from '../io.js';
 import type { ClusterFigures } from './figures.js';
 import { COLOURED, drawTop, PLAIN } from './picture.js';
 
-/** The second screen of terminals, without a cursor; and back. */
+/** Escape sequences that enter the alternate screen and hide the cursor, and that undo both. */
 const ENTER = '\u001b[?1049h\u001b[?25l';
 const LEAVE = '\u001b[?25h\u001b[?1049l';
 const TO_TOP = '\u001b[H';

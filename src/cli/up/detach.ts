@@ -19,7 +19,7 @@ interface ReadyLine {
   readonly nodes: readonly { readonly id: string; readonly pid: number }[];
 }
 
-/** A process that npm has started stops together with npm. Without npm's variables the cluster in the background does not look like one. */
+/** Removes npm's variables. A process that npm has started stops together with npm, which the background cluster must not do. */
 function environmentWithoutNpm(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('npm_')));
 }

@@ -12,13 +12,13 @@ const LAST_BACKOFF_MS = 30_000;
 /** After running for this long, a node that dies restarts with the first back-off again. */
 const STEADY_MS = 60_000;
 
-/** Called when a node has ended without a request of this class. Returns whether it is started again, after `backoffMs`. */
+/** Called when a node has exited although this class did not stop it. Returns whether to restart it after `backoffMs`. */
 export type OnDeath = (child: NodeProcess, backoffMs: number) => boolean;
 
 export class KeptNodes {
   readonly #overrides: readonly string[];
   readonly #onDeath: OnDeath;
-  /** The present or last process of each node. */
+  /** The current or last process of each node. */
   readonly #processes = new Map<string, NodeProcess>();
   readonly #restarts = new Map<string, NodeJS.Timeout>();
   /** Processes that this class has asked to stop. */

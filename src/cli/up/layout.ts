@@ -47,17 +47,17 @@ import { makeSecurity, securitySection, writeCertificate } from './secured.js';
 import { pairedShards, SHARD_FILE, shardFileOf } from './sharded.js';
 
 export interface LayoutOptions {
-  /** Absent: the number of the preset. */
+  /** Number of storage nodes. Defaults to that of the preset. */
   readonly nodes?: number;
   readonly dir: string;
   readonly preset: string;
   readonly basePort: number;
-  /** Nodes that only coordinate. Absent: the number of the preset. */
+  /** Number of nodes that only coordinate. Defaults to that of the preset. */
   readonly coordinators?: number;
   /** Nodes that only keep logs. */
   readonly logNodes?: number;
   readonly ephemeral?: boolean;
-  /** Whether connections are encrypted and there is an administrator. Absent: as in the directory, or else false. */
+  /** Whether connections are encrypted and there is an administrator. Defaults to the directory's setting, or else false. */
   readonly tls?: boolean;
   readonly set?: readonly string[];
 }
@@ -112,7 +112,7 @@ export function completedOptions<Given extends GivenOptions>(
   if (given.ephemeral === true || !existsSync(rosterPath(given.dir))) return { ...defaults, ...given };
   try {
     const { nodes, basePort, preset, coordinators, logNodes, set } = readRoster(given.dir);
-    // The numbers in the directory belong to its preset. `checkRoster` refuses a different one.
+    // The node counts stored in the directory apply only to its preset. `checkRoster` rejects a different preset.
     if (given.preset !== undefined && given.preset !== preset) return { ...defaults, ...given };
     const made = { nodes, basePort, preset, coordinators, logNodes };
     return { ...made, ...given, set: withSet(set, given.set) };
@@ -310,11 +310,15 @@ function proxyAddress({ preset, basePort }: Pick<Roster, 'preset' | 'basePort'>)
   return presetNamed(preset).proxy ? `${HOST}:${basePort + PROXY_OFFSET}` : undefined;
 }
 
-/** Returns the addresses for `cluster.join`: those of all first nodes, or for a later node those of the others. */
+/**
+ * Returns the addresses for `cluster.join`: those of all initial nodes, or, for a node that was added later, those of all other
+ * nodes.
+ */
 function contactsOf({ id, grpc }: NodeLayout, roster: Roster): string[] {
   const first = nodesIn('.', { ...roster, added: [], removed: [] });
   const isFirst = first.some((node) => node.id === id);
-  // If the only first node lost its disk, it would start a new cluster of its own. Once there are other nodes, it therefore joins them.
+  // If the only initial node lost its disk, it would start a new cluster of its own. Once there are other nodes, it therefore
+  // joins them.
   if (isFirst && (first.length > 1 || roster.added.length === 0))
     return first.length === 1 ? [] : first.map((node) => node.grpc);
   return nodesIn('.', roster)
@@ -389,7 +393,7 @@ export function addressesOf(options: LayoutOptions): string[] {
   return proxy === undefined ? nodes : [...nodes, proxy];
 }
 
-/** Returns the number of consecutive ports that present and former nodes use. */
+/** Returns the number of consecutive ports that current and former nodes use. */
 export function portsTaken({ nodes, coordinators, logNodes, added, shards = [] }: Roster): number {
   return Math.max(
     nodes + coordinators + logNodes,

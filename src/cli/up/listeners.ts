@@ -120,7 +120,7 @@ export function localClusterAt(http: string): string | undefined {
   return listener === undefined ? undefined : clusterOf(listener);
 }
 
-/** Returns the process that uses a data directory. Undefined: there is none, or this user may not inspect it. */
+/** Returns the process that uses a data directory, or undefined if there is none or this user may not inspect it. */
 function userOf(directory: string): PortOwner | undefined {
   const pid = holderOf(directory);
   if (pid === undefined) return undefined;

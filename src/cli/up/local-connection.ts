@@ -17,7 +17,7 @@ function hasPort({ nodes }: LocalLayout, { port }: { readonly port: number }): b
 
 /** Returns the environment with the addresses of this cluster, and with its administrator if it has TLS. */
 function toEnvironment(layout: LocalLayout, environment: CliIo['environment']): CliIo['environment'] {
-  // An address of this cluster may come with a login.
+  // If QUOIN_URL already names a node of this cluster, it is kept, because it may include a login.
   const { QUOIN_URL: given = '' } = environment;
   if (given !== '' && readNodeUrls(given, false).some((node) => hasPort(layout, node))) return environment;
   const nodes = layout.nodes.slice(0, MAX_URLS);

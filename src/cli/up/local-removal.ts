@@ -8,7 +8,7 @@ import { strikeNode } from './roster.js';
 const POLL_MS = 50;
 const RELEASE_TIMEOUT_MS = 10_000;
 
-/** `others` are the HTTP addresses of nodes that serve. Their processes lead to the directory of the local cluster. */
+/** `others` are the HTTP addresses of running nodes. The directory of the local cluster is found through their processes. */
 export async function strikeLocalNode(id: string, http: string, others: readonly string[]): Promise<void> {
   const ports = others.flatMap((address) => parseAddress(address)?.port ?? []);
   const [dir] = [...listenersOn(ports).values()].flatMap((listener) => clusterOf(listener) ?? []);

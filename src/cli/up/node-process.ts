@@ -28,7 +28,7 @@ export function entryPath(): string {
  * A node creates many short-lived objects (requests, frames). A larger young generation is collected less often, which matters
  * most for pipelined writes, and costs some tens of megabytes.
  *
- * V8 marks the whole heap as soon as the room left to the old generation is smaller than the young generation. After each
+ * V8 marks the whole heap as soon as the free space of the old generation is smaller than the young generation. After each
  * collection it leaves some 40 MB to the small old generation of a node, so with a large young generation it would never stop
  * marking, which took a fifth of all CPU time under writes. The second flag prevents this below 256 MB.
  *
@@ -37,8 +37,8 @@ export function entryPath(): string {
 export const NODE_FLAGS = ['--max-semi-space-size=64', '--initial-old-space-size=256', '--expose-gc'];
 
 /**
- * Keys and values are outside the JavaScript heap, in memory of the C library, where almost every access misses the processor's
- * table of 4 KiB pages. This setting makes glibc (2.35 and later) ask Linux for pages of 2 MiB. Other C libraries ignore it.
+ * Keys and values are outside the JavaScript heap, in memory of the C library, where almost every access misses the TLB with 4
+ * KiB pages. This setting makes glibc (2.35 and later) ask Linux for pages of 2 MiB. Other C libraries ignore it.
  */
 const LARGE_PAGES = 'glibc.malloc.hugetlb=1';
 

@@ -14,9 +14,9 @@ export interface Preset {
   readonly buckets: readonly object[];
   readonly coordinators: number;
   readonly proxy: boolean;
-  /** Absent: `managed`. */
+  /** Defaults to `managed`. */
   readonly topology?: TopologyName;
-  /** As `cluster.databases`. */
+  /** The value of `cluster.databases`. */
   readonly databases?: number;
 }
 

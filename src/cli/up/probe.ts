@@ -10,7 +10,7 @@ import type { NodeLayout } from './layout.js';
 
 type Probed = Pick<NodeLayout, 'http' | 'ca'>;
 
-/** Resolves with the answer of `/readyz`, which is empty when there is none. */
+/** Resolves with the response of `/readyz`, or with an empty object if there is none. */
 async function readinessOf({ http, ca }: Probed, timeoutMs: number): Promise<JsonObject> {
   try {
     const tls = ca === undefined ? undefined : { ca: readFileSync(ca) };
@@ -23,7 +23,7 @@ async function readinessOf({ http, ca }: Probed, timeoutMs: number): Promise<Jso
   }
 }
 
-/** Resolves with whether the node is ready, or other nodes answer for whatever it still lacks. Never rejects. */
+/** Resolves with whether the node is ready, or other nodes serve whatever it still lacks. Never rejects. */
 export async function serves(node: Probed, timeoutMs: number): Promise<boolean> {
   const { ready, covered } = await readinessOf(node, timeoutMs);
   return ready === true || covered === true;

@@ -4,7 +4,7 @@ import { type CliIo, type Output, printLine } from '../io.js';
 export interface ProgressLine {
   /** Sets the text for the current step. */
   update(text: string): void;
-  /** Makes room for a line of output. */
+  /** Clears the progress line, so that a line of output can be printed. */
   clear(): void;
   /** Ends the progress, and clears the line that was redrawn. */
   end(): void;
@@ -13,7 +13,7 @@ export interface ProgressLine {
 const FRAMES = ['|', '/', '-', '\\'];
 const FRAME_MS = 120;
 const CLEAR_LINE = '\r\u001b[K';
-/** A log gets at most one line in this time. */
+/** Output that is not a terminal gets at most one progress line in this interval. */
 export const LOGGED_EVERY_MS = 10_000;
 
 class DrawnLine implements ProgressLine {

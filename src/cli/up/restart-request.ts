@@ -1,6 +1,6 @@
 /**
- * `DIR/n1.restart`: with this file, empty, `quoin restart` asks the `quoin up` that runs the cluster to start a node as soon as it is down.
- * `quoin up` answers by writing the id of the new process into it.
+ * `DIR/n1.restart`: `quoin restart` creates this file empty to ask the `quoin up` that runs the cluster to start a node as soon
+ * as it is down. `quoin up` responds by writing the pid of the new process into it.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { diskError } from '../../env/real/disk-errors.js';
@@ -18,7 +18,7 @@ export class RestartRequest {
     return this.#read() === '';
   }
 
-  /** The process that was started. Undefined: there is no answer. */
+  /** The pid of the new process, or undefined if `quoin up` has not responded yet. */
   get pid(): number | undefined {
     return Number(this.#read()) || undefined;
   }

@@ -1,7 +1,8 @@
 /**
- * Restarts the nodes of a local cluster one by one. Like an operator, it goes by `/readyz` alone.
+ * Restarts the nodes of a local cluster one by one. Like an operator, it relies only on `/readyz`.
  *
- * Invariant: a node is stopped only while all other nodes are ready. So a restart that fails or is interrupted takes one node down at most.
+ * Invariant: a node is stopped only while all other nodes are ready. So a restart that fails or is interrupted takes one node
+ * down at most.
  */
 import { are } from '../../api/status/words.js';
 import { QuoinError } from '../../base/errors.js';
@@ -75,13 +76,13 @@ export class RollingRestart {
     if (this.#layout.shards !== undefined) await handOverShard(node);
   }
 
-  /** Stops the node's process, which may be one of `quoin start`. Resolves with the id of the next one. */
+  /** Stops the node's process, which may have been started by `quoin start`. Resolves with the pid of its replacement. */
   async #replaceProcess(node: NodeLayout): Promise<number> {
     const request = new RestartRequest(node);
     request.make();
     let stopped: number | undefined;
     await this.#until(`${node.id} has not started`, async () => {
-      // Read before the answer, so that this is never the new process.
+      // The directory's holder is read before the response of `quoin up`, so that this is never the new process.
       const pid = holderOf(node.dir);
       if (request.pid !== undefined) return undefined;
       if (pid === undefined) return 'it waits for quoin up';
@@ -103,7 +104,7 @@ export class RollingRestart {
     return { id: node.id, pid };
   }
 
-  /** Asks until `obstacle` resolves with undefined. */
+  /** Polls until `obstacle` resolves with undefined. */
   async #until(state: string, obstacle: () => Promise<string | undefined>): Promise<void> {
     const deadline = performance.now() + this.#timeoutMs;
     for (let reason = await obstacle(); reason !== undefined; reason = await obstacle()) {

@@ -11,15 +11,18 @@ import type { ShardDescription } from '../../topology/static/shards.js';
 
 export interface AddedNode {
   readonly id: string;
-  /** Distance of its ports from those of the first node. */
+  /** Offset of its ports from those of the first node. */
   readonly index: number;
   readonly spare: boolean;
-  /** The node only keeps logs. Absent: it stores data. */
+  /** Whether the node only keeps logs. By default it stores data. */
   readonly isLog?: boolean;
 }
 
 export interface Roster {
-  /** The first members of a cluster and their addresses are fixed. Starting it with other options cannot change them. */
+  /**
+   * The initial number of storage nodes. The initial members and their addresses are fixed: starting the cluster with other
+   * options cannot change them.
+   */
   readonly nodes: number;
   readonly basePort: number;
   readonly preset: string;
@@ -32,7 +35,7 @@ export interface Roster {
    * store has no shards.
    */
   readonly shards?: readonly ShardDescription[];
-  /** Present: connections are encrypted. `passwordHash` is that of the administrator. */
+  /** Set if connections are encrypted. `passwordHash` is that of the administrator. */
   readonly tls?: { readonly passwordHash?: string };
   /** Nodes that have left the cluster. */
   readonly removed: readonly string[];
@@ -130,7 +133,7 @@ async function reserve(path: string, mode: number): Promise<void> {
 export interface Addition {
   readonly count: number;
   readonly spare: boolean;
-  /** Whether the nodes only keep logs. Absent: they store data. */
+  /** Whether the nodes only keep logs. By default they store data. */
   readonly isLog?: boolean;
 }
 

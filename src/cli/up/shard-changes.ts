@@ -35,7 +35,7 @@ export async function doubleLayout(
 ): Promise<readonly ShardDescription[]> {
   return await changeRoster(dir, async (before) => {
     const shards = doubledShards(shardsIn(before), portsTaken(before), httpAt(before.basePort));
-    // Nodes of shards that the store once gave up may have had the same names.
+    // `removed` is cleared, because the nodes of shards that were removed earlier may have had the same names as the new ones.
     const roster = { ...before, shards, removed: [] };
     checkRange(roster);
     const nodes = nodesIn(dir, roster);

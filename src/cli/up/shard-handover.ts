@@ -1,4 +1,7 @@
-/** Gives the place of a shard's primary to a replica before the node stops. Where operators appoint the primaries, the node does not do so itself. */
+/**
+ * Transfers the primary role of a shard to a replica before the node stops. Where operators appoint the primaries, the node does
+ * not do so itself.
+ */
 import { readFileSync } from 'node:fs';
 import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../../api/access/local-login.js';
 import { asList, asObject } from '../../base/json-values.js';
@@ -15,7 +18,7 @@ const PRIMARIES = '/v1/cluster/primaries';
 /** Does nothing for a replica, or for a primary without one. */
 export async function handOverShard({ id, http, dir, ca }: NodeLayout): Promise<void> {
   const tls = ca === undefined ? undefined : { ca: readFileSync(ca) };
-  // This login is valid at one node, so no other one is asked.
+  // This login is valid only at this node, so no other node is contacted.
   const login = { username: LOCAL_ADMINISTRATOR, password: readLocalAccess(dir).password, tls };
   const nodes = [parseNodeUrl(`${httpScheme(tls)}://${http}`)];
   const caller = new Caller({ nodes, login, timeoutMs: TIMEOUT_MS, linksLeaders: false });

@@ -21,7 +21,7 @@ export function pairedShards(
 
 /**
  * Doubles the number of shards. A new shard has as many replicas as the one whose keys it receives. `taken` is the number of
- * ports that present and former nodes use.
+ * ports that current and former nodes use.
  */
 export function doubledShards(
   shards: readonly ShardDescription[],

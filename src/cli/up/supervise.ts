@@ -97,7 +97,7 @@ class LocalCluster {
   /** Starts a node that is down if `quoin restart` has asked for it. Returns whether it did. */
   #startIfRequested(node: NodeLayout): boolean {
     const request = new RestartRequest(node);
-    // A process of `quoin start` may have the directory.
+    // A process started by `quoin start` may hold the directory's lock.
     const isDown = this.#processes.get(node.id)?.exit !== undefined && holderOf(node.dir) === undefined;
     if (this.#stopping || !isDown || !request.isOpen) return false;
     this.#processes.start(node);
@@ -145,7 +145,7 @@ class LocalCluster {
   /** Removes a node that has left the cluster from the roster. Other nodes have taken over its data. */
   async #strike({ id, dir }: NodeLayout): Promise<void> {
     this.#nodes = this.#nodes.filter((node) => node.id !== id);
-    // A shard that the store gets later may have the name again.
+    // The node of a shard that is added later may reuse the name.
     this.#processes.forget(id);
     this.#say(`Node ${id} has left the cluster; its data in ${shortPath(dir)} is not needed any more`);
     await strikeNode(this.#dir, id);

@@ -1,4 +1,7 @@
-/** A line for each series over the last hour, or since the cluster started. The figures of the moment under the pointer, else the latest ones, stand in its head. */
+/**
+ * A line for each series over the last hour, or since the cluster started. The caption shows the values under the pointer, or
+ * else the latest ones.
+ */
 import { signal, useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
@@ -7,7 +10,7 @@ import 'uplot/dist/uPlot.min.css';
 export interface Series {
   readonly name: string;
   readonly values: readonly (number | null)[];
-  /** The main one has the accent colour. */
+  /** The main series has the accent colour. */
   readonly colour: 'accent' | 'ink' | 'bad';
 }
 
@@ -27,7 +30,7 @@ const MIN_SPAN_SECONDS = 60;
 const TICK_SPACE = 34;
 
 const darkness = matchMedia('(prefers-color-scheme: dark)');
-/** Charts are pictures, which do not follow the style by themselves. */
+/** Charts are drawn on a canvas, which does not follow changes of the colour scheme by itself. */
 const isDark = signal(darkness.matches);
 darkness.addEventListener('change', () => {
   isDark.value = darkness.matches;
@@ -44,7 +47,7 @@ function mean(values: readonly (number | null)[]): number | null {
   return known.length === 0 ? null : known.reduce((sum, value) => sum + value, 0) / known.length;
 }
 
-/** The same steps go into a point however many there are by now, so that lines move and do not flicker. */
+/** Averages steps into points. The groups of steps are aligned to absolute time, so that lines scroll and do not flicker. */
 function dataOf({ series, fromMs, stepMs }: ChartProps): [number[], ...(number | null)[][]] {
   const length = series[0]?.values.length ?? 0;
   const stepsPerPoint = Math.max(1, Math.ceil(length / MAX_POINTS));
@@ -118,7 +121,7 @@ export function Chart(props: ChartProps) {
   const pointed = useSignal<number | undefined>(undefined);
   const dark = isDark.value;
 
-  // The picture is made again for other colours and lines. Further data go into the same one.
+  // The plot is recreated when the colour scheme or the number of series changes. New data only updates it.
   useEffect(() => {
     const element = place.current;
     if (element === null) return;

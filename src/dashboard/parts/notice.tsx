@@ -1,4 +1,4 @@
-/** Something to read before anything else. */
+/** A prominent notice, to be read before anything else. */
 import type { ComponentChildren } from 'preact';
 
 interface NoticeProps {
@@ -16,7 +16,7 @@ export function Notice({ kind, title, children }: NoticeProps) {
   );
 }
 
-/** Commands in a text stand between backquotes. */
+/** Renders a text, with the commands between backquotes as code. */
 export function WithCommands({ text }: { readonly text: string }) {
   return (
     <>{text.split('`').map((part, index) => (index % 2 === 1 ? <code key={index}>{part}</code> : part))}</>

@@ -1,7 +1,7 @@
-/** How far something is. */
+/** A labelled progress bar. */
 interface ProgressProps {
   readonly label: string;
-  /** From 0 to 1; undefined: it has no end, or none is known. */
+  /** From 0 to 1, or undefined if the operation has no end or its total is unknown. */
   readonly share: number | undefined;
   readonly detail: string;
 }

@@ -16,7 +16,7 @@ const REPLICATIONS: Readonly<Record<string, string>> = {
   quorum: 'Every replica takes writes, also in a cut network; the latest write wins.',
 };
 
-/** Shown elsewhere, or the same again in another unit. */
+/** Properties that are not listed, because they are shown elsewhere or repeat another one in a different unit. */
 const HIDDEN = new Set([
   ...['id', 'name', 'replication', 'linearizable', 'recognizesRepeats', 'engine', 'keys', 'slot'],
   ...['ttlMs', 'maxIdleMs', 'maxMemoryBytes'],

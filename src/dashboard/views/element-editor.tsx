@@ -9,7 +9,7 @@ import type { OpenedKey } from '../opened-key.js';
 import { DeleteButton, TextField } from '../parts/controls.js';
 import { ValueField, ValueText } from '../parts/value.js';
 
-/** A stream entry, which never changes, or a value that is too long to edit. */
+/** Shows an element that cannot be edited: a stream entry, which is immutable, or a value that is too long. */
 function ReadOnly({ value, fields = [], fieldCount = 0 }: ElementJson) {
   if (value !== undefined)
     return (

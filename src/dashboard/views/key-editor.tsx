@@ -11,7 +11,7 @@ import { formatSize, formatTtl, TypeBadge, ValueField, ValueText } from '../part
 import { select } from '../route.js';
 import { CollectionView } from './collection.js';
 
-/** A text field blocks the page for seconds with more. */
+/** Larger values are not editable, because a text field would block the page for seconds. */
 const MAX_EDITED_BYTES = 1024 * 1024;
 const TTL_HINT = '30s, 15m, 2h, 7d; 0 for none';
 
@@ -173,7 +173,7 @@ interface EditorProps {
   readonly onChange: (name: JsonBytes) => void;
 }
 
-/** Each key gets an editor of its own. */
+/** An instance serves one key, so the parent must create a new one when the key changes. */
 export function KeyEditor({ bucket, name, onChange }: EditorProps) {
   const opened = useMemo(() => new OpenedKey(bucket, name), []);
   const isFollowing = useSignal(false);
@@ -184,7 +184,7 @@ export function KeyEditor({ bucket, name, onChange }: EditorProps) {
     void opened.read();
     return () => opened.close();
   }, []);
-  // The key is followed as a prefix, which longer keys share.
+  // The key is followed as a prefix, so changes of longer keys with that prefix are filtered out.
   const refresh = useCallback(async (keys: readonly JsonBytes[] | undefined) => {
     if (keys?.some((key) => areEqual(key, opened.name)) !== false) await opened.refresh();
   }, []);

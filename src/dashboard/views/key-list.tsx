@@ -12,7 +12,7 @@ const MAX_SHOWN_BYTES = 200;
 
 const toVisible = (name: string): string => visibleKey(fromLatin1(name));
 
-/** Cuts before escaping, since a key may have 64 kB. The cut does not split a UTF-8 character. */
+/** Truncates before escaping, since a key may have 64 kB. The cut does not split a UTF-8 character. */
 function formatName(name: string): string {
   if (name.length <= MAX_SHOWN_BYTES) return toVisible(name);
   return `${toVisible(name.slice(0, MAX_SHOWN_BYTES).replace(/[\xc0-\xff][\x80-\xbf]*$/, ''))}…`;

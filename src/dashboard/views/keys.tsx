@@ -70,7 +70,7 @@ function SearchForm({ prefix }: { readonly prefix: string }) {
   );
 }
 
-/** Each bucket gets a browser of its own. */
+/** An instance serves one bucket, so the parent must create a new one when the bucket changes. */
 function Browser({ bucket }: { readonly bucket: Bucket }) {
   const { prefix, key } = route.value;
   const isFolded = useSignal(true);

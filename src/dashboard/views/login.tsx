@@ -1,4 +1,4 @@
-/** Asks who you are. The password stays in the memory of the page. */
+/** The login form. The password is kept only in the page's memory. */
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { Failure, logIn, messageOf } from '../http.js';

@@ -5,7 +5,7 @@ import { nodeStateOf } from '../../api/status/node-state.js';
 import type { NodeStatus } from '../../api/status/summary.js';
 import { figures, overview } from '../cluster.js';
 
-/** More nodes than fit on a screen can be searched. */
+/** With more nodes than this, which no longer fit on a screen, a search field is shown. */
 const MANY_NODES = 12;
 
 interface Row {

@@ -1,4 +1,4 @@
-/** The cluster at a glance: what is wrong and what to do, what clients feel, who has which slots, and what is in progress. */
+/** The cluster at a glance: problems and their remedies, request rates and latencies, slot ownership, and operations in progress. */
 import { useSignal } from '@preact/signals';
 import { describeAbilities } from '../../api/status/abilities.js';
 import { formatBytes, formatCount, formatMs, plural } from '../../api/status/figures.js';
