@@ -11,8 +11,7 @@
  * - after `MALFORMED` the position in the stream is unknown: the connection must be closed, as in Redis;
  * - after `REFUSED` the whole request has been skipped, and the next one can be read;
  * - the memory of an incomplete request is bounded by `maxRequestBytes` and one line of `MAX_LINE_BYTES`; the budget bounds it
- *   over all
- *   connections.
+ *   over all connections.
  */
 import { LIMITS } from '../../base/limits.js';
 import { allocateWithRoom, offerRoom } from '../../base/room-around.js';
