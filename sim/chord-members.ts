@@ -104,7 +104,7 @@ export class RingMembers {
     if (asked.length === 0) return;
     const { id: by, server } = this.#random.pick(asked);
     this.#cluster.within(by, () => {
-      server?.removeNode(id).catch(() => {});
+      server?.admin.nodes.remove(id).catch(() => {});
     });
   }
 
@@ -138,20 +138,20 @@ export class RingMembers {
 
   /** The maps of all running nodes. */
   get #maps(): readonly ClusterMap[] {
-    return this.#cluster.running().flatMap(({ server }) => server?.map() ?? []);
+    return this.#cluster.running().flatMap(({ server }) => server?.status.map() ?? []);
   }
 
   /** Whether every machine has a member of the ring, all nodes know the same members, and each key has all its replicas. */
   get isHome(): boolean {
     if (this.#everyMs === 0) return true;
     const { nodes } = this.#cluster;
-    const epoch = nodes[0]?.server?.map()?.epoch;
+    const epoch = nodes[0]?.server?.status.map()?.epoch;
     return (
       this.#ways.size === 0 &&
       nodes.every(({ server }) => {
-        const map = server?.map();
+        const map = server?.status.map();
         const isSettled = map?.epoch === epoch && (map?.replicas?.begun ?? 0) === 0;
-        return server?.ready() === true && isSettled && map?.nodes.length === nodes.length;
+        return server?.status.ready() === true && isSettled && map?.nodes.length === nodes.length;
       })
     );
   }
@@ -161,7 +161,7 @@ export class RingMembers {
     const { nodes } = this.#cluster;
     const inOrder = [...nodes].sort((left, right) => ringPositionOf(left.id) - ringPositionOf(right.id));
     return inOrder.every(({ server }, index) => {
-      const place = server?.ringPlace();
+      const place = server?.status.ringPlace();
       const others = [...inOrder.slice(index + 1), ...inOrder.slice(0, index)].map(({ id }) => id);
       return (
         place?.predecessor === others.at(-1) &&
@@ -175,8 +175,8 @@ export class RingMembers {
   describe(): string {
     const ways = [...this.#ways].map(([{ id }, way]) => `${id} ${way}`);
     const nodes = this.#cluster.nodes.map(({ id, server }) => {
-      const { epoch, nodes: members, replicas } = server?.map() ?? {};
-      const place = server?.ringPlace();
+      const { epoch, nodes: members, replicas } = server?.status.map() ?? {};
+      const place = server?.status.ringPlace();
       return { id, epoch, members: members?.map((member) => member.id).join(' '), replicas, place };
     });
     return `${ways.join(', ')} ${JSON.stringify(nodes)}`;

@@ -323,7 +323,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
         node.undoFlip();
         node.undoFlip = undefined;
       }
-      if (!node.misplaced.isPending || node.server?.state().phase === 'serving') continue;
+      if (!node.misplaced.isPending || node.server?.status.state().phase === 'serving') continue;
       this.kill(node, 'keep');
       node.misplaced.putRight();
     }
@@ -491,12 +491,12 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     for (const node of this.nodes) {
       const { server } = node;
       if (server === undefined) continue;
-      const map = server.map();
+      const map = server.status.map();
       // Separated parts of a ring have different maps.
       if (map !== undefined && this.#swarm.topology !== 'chord')
         this.#checkers.ownership.holds(`${node.id}, life ${node.lives}`, map);
-      const { phase, reason } = server.state();
-      if (node.wiped && server.groupStatus().some(({ local }) => local?.member === node.id)) {
+      const { phase, reason } = server.status.state();
+      if (node.wiped && server.status.groupStatus().some(({ local }) => local?.member === node.id)) {
         this.report(
           new SimulationViolation(
             'lost disk',
@@ -554,7 +554,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     const { topology, replaceNodesEveryMs } = this.#swarm;
     if (this.#layout === undefined || topology === 'chord' || replaceNodesEveryMs > 0)
       for (const { server } of this.nodes) {
-        const map = server?.map();
+        const map = server?.status.map();
         if (map !== undefined && map.epoch > (this.#layout?.epoch ?? 0)) this.#layout = map;
       }
     if (this.#layout === undefined) throw new Error('no cluster has formed');
@@ -632,7 +632,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
 
   clusterTimeMs(random: SeededRandom): number | undefined {
     const running = this.running();
-    return running.length === 0 ? undefined : random.pick(running).server?.clusterTimeMs();
+    return running.length === 0 ? undefined : random.pick(running).server?.status.clusterTimeMs();
   }
 
   /** Sends an attempt to one node. */
@@ -647,14 +647,14 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     const definition = commandByName(attempt.command);
     if (definition === undefined) throw new Error(`command ${attempt.command} is not registered`);
     this.#scheduler.schedule(CLIENT_LATENCY_MS, process, () => {
-      const bucket = server.bucketByName(attempt.bucket);
+      const bucket = server.data.bucketByName(attempt.bucket);
       // An older node does not know a command of a later level.
       if (bucket === undefined || levelOf(definition) > node.release.highestLevel) {
         underWay.end({ kind: 'failed', reply: undefined });
         return;
       }
       this.submitting = underWay;
-      server.submit({
+      server.data.submit({
         definition,
         bucket,
         args: attempt.args,
@@ -670,11 +670,15 @@ export class SimulatedCluster implements Gate, BucketAdministration {
 
   create(client: SimulatedClient, name: string, done: (created: boolean) => void): void {
     const { engine, replication } = this.#swarm;
-    this.#administer(client, (server) => server.createBucket({ name, replication, engine, ttlMs: 0 }), done);
+    this.#administer(
+      client,
+      (server) => server.admin.buckets.create({ name, replication, engine, ttlMs: 0 }),
+      done,
+    );
   }
 
   drop(client: SimulatedClient, name: string, done: (dropped: boolean) => void): void {
-    this.#administer(client, (server) => server.dropBucket(name), done);
+    this.#administer(client, (server) => server.admin.buckets.drop(name), done);
   }
 
   #administer(

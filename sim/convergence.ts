@@ -84,7 +84,7 @@ export class Convergence {
   /** Describes a slot whose replicas differ, or a node that has lost its disk and is not refilled; undefined: there is none. */
   #differing(): string | undefined {
     const empty = this.#options.cluster.nodes.find(
-      ({ server }) => server?.eventualStatistics()?.filling === true,
+      ({ server }) => server?.status.eventual.statistics()?.filling === true,
     );
     if (empty !== undefined) return `${empty.id} is still being filled`;
     for (const [slot, members] of this.#slots) {
@@ -95,7 +95,7 @@ export class Convergence {
   }
 
   #differenceIn(slot: number, members: readonly ClusterNode[]): string | undefined {
-    const all = members.map(({ server }) => server?.eventualDigestOfSlot(slot) ?? -1);
+    const all = members.map(({ server }) => server?.status.eventual.digestOfSlot(slot) ?? -1);
     if (all.every((digest) => digest === all[0])) return undefined;
     return `slot ${slot}: ${members.map(({ id }, i) => `${id} ${(all[i] ?? 0).toString(16)}`).join(', ')}`;
   }

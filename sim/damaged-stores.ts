@@ -145,16 +145,16 @@ export class DamagedStores {
     if (nowMs < this.#nextLookMs) return false;
     this.#nextLookMs = nowMs + LOOK_EVERY_MS;
     for (const { id, server } of nodes)
-      if ((server?.counters().lostParts ?? 0) > 0)
+      if ((server?.status.counters().lostParts ?? 0) > 0)
         throw new SimulationViolation('damage', `${id} counts a record as lost that others have`);
     return nodes.every((node) => this.#damageOf(node) === '');
   }
 
   #damageOf({ server, storage }: ClusterNode): string {
     if (server === undefined) return 'down';
-    const { damagedParts, slotsMissing } = server.counters();
+    const { damagedParts, slotsMissing } = server.status.counters();
     const onDisk = storage.stores.reduce((sum, contents) => sum + countDamage(contents), 0);
-    const isFilling = server.eventualStatistics()?.filling !== false;
+    const isFilling = server.status.eventual.statistics()?.filling !== false;
     if (damagedParts + slotsMissing + onDisk === 0 && !isFilling) return '';
     return `${damagedParts} damaged, ${slotsMissing} slots missing, ${onDisk} on the disk${isFilling ? ', filling' : ''}`;
   }

@@ -35,7 +35,7 @@ export class Endurance {
     this.#cluster = cluster;
     this.#hangs = swarm.lastingFault === 'hanging disk';
     this.withinMs = WITHIN_ELECTION_TIMEOUTS * swarm.electionTimeoutMs + WITHIN_EXTRA_MS;
-    const leader = random.pick(random.pick(nodes).server?.groupStatus() ?? []).leader;
+    const leader = random.pick(random.pick(nodes).server?.status.groupStatus() ?? []).leader;
     this.#victim = nodes.find(({ id }) => id === leader) ?? random.pick(nodes);
     this.#other = random.pick(nodes.filter((node) => node !== this.#victim));
     this.#oneWay = random.chance(0.3);

@@ -70,9 +70,9 @@ export class MajorityLoss {
   #findHealthyLogs(): Member[][] | undefined {
     const logs = new Map<string, Member[]>();
     for (const node of this.#cluster.nodes) {
-      const map = node.server?.map();
-      if (map === undefined || node.server?.ready() !== true) return undefined;
-      for (const { group, furtherLogs = [], ...first } of node.server.groupStatus()) {
+      const map = node.server?.status.map();
+      if (map === undefined || node.server?.status.ready() !== true) return undefined;
+      for (const { group, furtherLogs = [], ...first } of node.server.status.groupStatus()) {
         const ids = votersOf(map.groups.find(({ id }) => id === group)!);
         if (!ids.includes(node.id)) continue;
         const wanted = map.nodes.filter(({ id }) => ids.includes(id)).map(memberIdOf);

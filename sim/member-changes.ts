@@ -106,11 +106,11 @@ export class MemberChanges {
 
   #ask(group: number, members: readonly NodeId[]): void {
     const { id, server } = this.#random.pick(this.#cluster.nodes);
-    const epoch = server?.map()?.epoch;
+    const epoch = server?.status.map()?.epoch;
     if (server === undefined || epoch === undefined) return;
     const exchange: Exchange = { group, members, epoch };
     this.#cluster.within(id, () => {
-      server.removeNode(`${MARK}${JSON.stringify(exchange)}`).catch(() => {});
+      server.admin.nodes.remove(`${MARK}${JSON.stringify(exchange)}`).catch(() => {});
     });
   }
 
@@ -133,7 +133,7 @@ export class MemberChanges {
 
   /** The newest map of any node. */
   get #map(): ClusterMap {
-    const maps = this.#cluster.nodes.flatMap(({ server }) => server?.map() ?? []);
+    const maps = this.#cluster.nodes.flatMap(({ server }) => server?.status.map() ?? []);
     return maps.reduce((newest, map) => (map.epoch > newest.epoch ? map : newest), this.#cluster.layout);
   }
 
@@ -141,7 +141,7 @@ export class MemberChanges {
   get unsettled(): readonly string[] {
     const { groups, nodes } = this.#map;
     const memberIds = new Map(nodes.map((node) => [node.id, memberIdOf(node)]));
-    const statuses = this.#cluster.running().flatMap(({ server }) => server?.groupStatus() ?? []);
+    const statuses = this.#cluster.running().flatMap(({ server }) => server?.status.groupStatus() ?? []);
     return groups.flatMap(({ id, members, loggers = [], departing }) => {
       const wanted = [...this.#homeOf(id), ...loggers].map((member) => memberIds.get(member) ?? member);
       const leading = statuses.filter(({ group, local }) => group === id && local?.role === 'leader');

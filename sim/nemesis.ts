@@ -20,9 +20,9 @@ const REPAIR_POLL_MS = 50;
 /** Returns whether the node takes part in every group again after its log was damaged. A node that has lost its disk is admitted later. */
 function isRepaired({ id, server, undoFlip, wiped }: ClusterNode): boolean {
   if (undoFlip !== undefined) return false;
-  const groups = server?.map()?.groups.filter((group) => votersOf(group).includes(id));
+  const groups = server?.status.map()?.groups.filter((group) => votersOf(group).includes(id));
   const held = new Set(
-    server?.groupStatus().flatMap(({ group, local }) => (local === undefined ? [] : [group])),
+    server?.status.groupStatus().flatMap(({ group, local }) => (local === undefined ? [] : [group])),
   );
   return wiped || groups?.every((group) => held.has(group.id)) === true;
 }
@@ -151,7 +151,7 @@ export class Nemesis {
   #victim(random: SeededRandom): ClusterNode {
     const node = random.pick(this.#cluster.nodes);
     if (!random.chance(this.#swarm.leaderBias)) return node;
-    const groups = node.server?.groupStatus() ?? [];
+    const groups = node.server?.status.groupStatus() ?? [];
     const leader = groups.length === 0 ? undefined : random.pick(groups).leader;
     return this.#cluster.nodes.find(({ id }) => id === leader) ?? node;
   }

@@ -88,6 +88,7 @@ export class Power {
 }
 
 function hasCaughtUp({ server }: ClusterNode): boolean {
-  if (server?.state().phase !== 'serving' || server.eventualStatistics()?.filling !== false) return false;
-  return server.groupStatus().every(({ local }) => local?.isInDoubt !== true);
+  if (server?.status.state().phase !== 'serving' || server.status.eventual.statistics()?.filling !== false)
+    return false;
+  return server.status.groupStatus().every(({ local }) => local?.isInDoubt !== true);
 }

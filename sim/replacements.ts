@@ -89,7 +89,7 @@ export class Replacements {
     const { id, server } = this.#random.pick(running);
     const spare = this.#spare.id;
     this.#cluster.within(id, () => {
-      server?.replaceNode(node.id, spare).catch(() => {});
+      server?.admin.nodes.replace(node.id, spare).catch(() => {});
     });
   }
 

@@ -90,11 +90,11 @@ export class ReplicaChangesOperator {
 
   #ask(wanted: Omit<Move, 'epoch'>): void {
     const { id, server } = this.#random.pick(this.#cluster.nodes);
-    const epoch = server?.map()?.epoch;
+    const epoch = server?.status.map()?.epoch;
     if (server === undefined || epoch === undefined) return;
     const move: Move = { ...wanted, epoch };
     this.#cluster.within(id, () => {
-      server.removeNode(`${MARK}${JSON.stringify(move)}`).catch(() => {});
+      server.admin.nodes.remove(`${MARK}${JSON.stringify(move)}`).catch(() => {});
     });
   }
 
@@ -111,7 +111,7 @@ export class ReplicaChangesOperator {
   }
 
   get #maps(): readonly ClusterMap[] {
-    return this.#cluster.nodes.flatMap(({ server }) => server?.map() ?? []);
+    return this.#cluster.nodes.flatMap(({ server }) => server?.status.map() ?? []);
   }
 
   /** Whether all slots have their first owners. */

@@ -107,7 +107,7 @@ const FINAL_READERS = 16;
 
 /** Returns the node's state in the logs of all groups. */
 function logsOf({ server }: Pick<ClusterNode, 'server'>) {
-  return (server?.groupStatus() ?? []).flatMap(({ group, leader, local, furtherLogs = [] }) => [
+  return (server?.status.groupStatus() ?? []).flatMap(({ group, leader, local, furtherLogs = [] }) => [
     { group, name: String(group), leader, local },
     ...furtherLogs.map(({ replication, ...log }) => ({ group, name: `${group} ${replication}`, ...log })),
   ]);
@@ -115,8 +115,8 @@ function logsOf({ server }: Pick<ClusterNode, 'server'>) {
 
 function knowsLeaders({ server }: ClusterNode): boolean {
   return (
-    server?.state().phase === 'serving' &&
-    server.obstacles().every(({ isLeaderless }) => isLeaderless !== true)
+    server?.status.state().phase === 'serving' &&
+    server.status.lifecycle.obstacles().every(({ isLeaderless }) => isLeaderless !== true)
   );
 }
 
@@ -383,7 +383,7 @@ class Run {
   async #form(): Promise<void> {
     for (const node of this.#cluster.nodes) this.#cluster.startLater(node, this.#random.float() * 200);
     const formed = await this.#until(
-      () => this.#cluster.nodes.every((node) => node.server?.ready() === true),
+      () => this.#cluster.nodes.every((node) => node.server?.status.ready() === true),
       FORM_WITHIN_MS,
     );
     if (!formed) throw new SimulationViolation('liveness', `no cluster has formed: ${this.#describeNodes()}`);
@@ -554,7 +554,7 @@ class Run {
       this.#cluster.startLater(node, 0);
     }
     const serving = await this.#until(
-      () => nodes.every((node) => node.server?.ready() === true),
+      () => nodes.every((node) => node.server?.status.ready() === true),
       this.#patienceMs,
     );
     if (!serving)
@@ -625,7 +625,8 @@ class Run {
         if (local === undefined) continue;
         if (local.appliedIndex !== local.lastIndex) return false;
         // A node that only keeps logs must have handed over its leadership.
-        if (group !== 0 && local.role === 'leader' && node.server?.self().roles.includes('log')) return false;
+        if (group !== 0 && local.role === 'leader' && node.server?.status.self().roles.includes('log'))
+          return false;
         const other = applied.get(name);
         if (other === undefined) applied.set(name, local.appliedIndex);
         else if (other !== local.appliedIndex) return false;
@@ -661,7 +662,7 @@ class Run {
               : `${name}: ${local.role} t${local.term} c${local.commitIndex} a${local.appliedIndex} l${local.lastIndex} of ${local.voters.join(' ')} leader ${leader ?? '?'}`,
           )
           .join('; ');
-        const phase = server?.state();
+        const phase = server?.status.state();
         return `${id} ${retired ? 'retired' : state} ${phase?.phase ?? ''} ${phase?.reason ?? ''} {${groups}}`;
       })
       .join(' | ');

@@ -61,7 +61,7 @@ export class SlotMoves {
     const running = this.#cluster.running();
     if (running.length === 0) return;
     const { id, server } = this.#pauses.pick(running);
-    this.#cluster.within(id, () => void server?.pauseMoves(isPaused).catch(() => {}));
+    this.#cluster.within(id, () => void server?.admin.slots.pause(isPaused).catch(() => {}));
   }
 
   #move(): void {
@@ -82,12 +82,12 @@ export class SlotMoves {
     });
     if (isProbed) return;
     // If no node can decide now, or none answers, another move follows.
-    this.#cluster.within(id, () => void server?.moveSlots([{ first, last, group }]).catch(() => {}));
+    this.#cluster.within(id, () => void server?.admin.slots.plan([{ first, last, group }]).catch(() => {}));
   }
 
   /** The newest map of a running node. */
   get map(): ClusterMap {
-    const maps = this.#cluster.running().flatMap(({ server }) => server?.map() ?? []);
+    const maps = this.#cluster.running().flatMap(({ server }) => server?.status.map() ?? []);
     return maps.reduce((newest, map) => (map.epoch > newest.epoch ? map : newest), this.#cluster.layout);
   }
 
@@ -97,7 +97,8 @@ export class SlotMoves {
       return false;
     const { epoch, moves } = this.map;
     return (
-      moves === undefined && this.#cluster.running().every(({ server }) => server?.map()?.epoch === epoch)
+      moves === undefined &&
+      this.#cluster.running().every(({ server }) => server?.status.map()?.epoch === epoch)
     );
   }
 

@@ -153,7 +153,7 @@ export class Updates {
       const { id, server } = this.#random.pick(this.#cluster.nodes);
       // Once faults have ended, a managed cluster must raise its level by itself.
       if (!this.#isStopped || server?.topology === 'chord')
-        this.#cluster.within(id, () => void server?.level.raise().catch(() => {}));
+        this.#cluster.within(id, () => void server?.admin.level.raise().catch(() => {}));
       if (!this.isOver) this.#raiseLater();
     });
   }
@@ -167,13 +167,13 @@ export class Updates {
   /** Whether all nodes, their maps and all logs are at the newer level. */
   get isOver(): boolean {
     if (this.#everyMs === 0) return true;
-    const maps = this.#cluster.nodes.map(({ server }) => levelOf(server?.map() ?? {}));
+    const maps = this.#cluster.nodes.map(({ server }) => levelOf(server?.status.map() ?? {}));
     return [...maps, ...this.#logLevels.values()].every((level) => level === NEWER_LEVEL);
   }
 
   /** Describes the state for the message of a failed run. */
   describe(): string {
-    const nodes = this.#cluster.nodes.map(({ id, server }) => `${id} ${levelOf(server?.map() ?? {})}`);
+    const nodes = this.#cluster.nodes.map(({ id, server }) => `${id} ${levelOf(server?.status.map() ?? {})}`);
     return `maps ${nodes.join(', ')}; logs ${JSON.stringify([...this.#logLevels])}`;
   }
 }

@@ -6,16 +6,16 @@ import { SimulationViolation } from './violation.js';
 
 export interface DigestSource {
   readonly id: string;
-  digestOfSlot(slot: number): number;
+  readonly status: { digestOfSlot(slot: number): number };
 }
 
 /** Compares one slot on all members of its group, and returns its digest. */
 export function requireEqualDigests(slot: number, members: readonly DigestSource[]): number {
   const first = members[0];
   if (first === undefined) return 0;
-  const digest = first.digestOfSlot(slot);
+  const digest = first.status.digestOfSlot(slot);
   for (const member of members.slice(1)) {
-    const other = member.digestOfSlot(slot);
+    const other = member.status.digestOfSlot(slot);
     if (other !== digest)
       throw new SimulationViolation(
         'replica digests',

@@ -118,7 +118,7 @@ export class QueueWorkload implements Workload {
     const nodes = cluster.running();
     const node = nodes.length === 0 ? undefined : client.random.pick(nodes);
     const server = node?.server;
-    const bucket = server?.bucketByName(client.bucket);
+    const bucket = server?.data.bucketByName(client.bucket);
     if (node === undefined || server === undefined || bucket === undefined) {
       client.later(0, () => done({ kind: 'failed', reply: undefined }));
       return;
@@ -127,7 +127,7 @@ export class QueueWorkload implements Workload {
     const completion = new Underway(patience, node, done);
     let wait: RunningWait | undefined;
     cluster.within(node.id, () => {
-      wait = server.wait({
+      wait = server.data.wait({
         definition: registeredCommand(name),
         bucket,
         args: args.map((word) => Buffer.from(word)),

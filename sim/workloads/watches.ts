@@ -71,9 +71,9 @@ class Watcher {
       done();
     });
     const server = node?.server;
-    const bucket = server?.bucketByName('default');
+    const bucket = server?.data.bucketByName('default');
     if (server === undefined || bucket === undefined) return;
-    const texts = new PositionTexts(server.map()!.clusterId, bucket.id);
+    const texts = new PositionTexts(server.status.map()!.clusterId, bucket.id);
     /** What the watcher has asked for. */
     let sought: ReturnType<CounterWorkload['latest']> | undefined;
     const seek = (): void => {
@@ -106,7 +106,7 @@ class Watcher {
       client.later(isSlow ? client.random.exponential(SLOW_MEAN_MS) : LATENCY_MS, () => atNode(take));
     atNode(() => {
       try {
-        watch = server.watch(bucket, Buffer.alloc(0), this.#after, takeSoon);
+        watch = server.data.watch(bucket, Buffer.alloc(0), this.#after, takeSoon);
       } catch {
         // The node does not serve.
       }

@@ -29,7 +29,7 @@ class DryRoute implements Route {
   }
 
   submit(request: Request): void {
-    if (request.definition === this.#waiting.preparation) this.#node.submit(request);
+    if (request.definition === this.#waiting.preparation) this.#node.data.submit(request);
     else request.completion.complete(READY);
   }
 }
@@ -58,7 +58,7 @@ export async function awaitTurn(
     complete = resolve;
   });
   const request = { definition, bucket, args, completion: { complete }, ordered: false, session: undefined };
-  const running = node.wait({ ...request, consistency: 'linearizable' }, new DryRoute(node, waiting));
+  const running = node.data.wait({ ...request, consistency: 'linearizable' }, new DryRoute(node, waiting));
   const end = (): void => running?.end(NULL_ARRAY);
   const timer = setTimeout(end, waitMs);
   signal?.addEventListener('abort', end);
@@ -67,7 +67,7 @@ export async function awaitTurn(
   stopGuarding?.();
   clearTimeout(timer);
   signal?.removeEventListener('abort', end);
-  if (guard !== undefined) await node.channels.mapBarrier.wait();
+  if (guard !== undefined) await node.data.channels.mapBarrier.wait();
   guard?.check();
   if (reply instanceof ErrorReply) throw errorOfReply(reply);
   return reply === READY;

@@ -46,16 +46,22 @@ class FencedCompletion implements Completion {
 
 /** Submits a request, fenced by `token` if one is given. `request` must not be a transaction, which carries its own token. */
 export function submitUnder(
-  node: Pick<NodeServer, 'submit'>,
+  node: Pick<NodeServer, 'data'>,
   token: number | undefined,
   request: Request,
 ): void {
   if (token === undefined) {
-    node.submit(request);
+    node.data.submit(request);
     return;
   }
   const refusal = refusalOfToken(request.bucket);
   const completion = new FencedCompletion(request.completion);
   if (refusal !== undefined) completion.complete(refusal);
-  else node.submit({ ...request, definition: quoinExec, args: fencedArguments(request, token), completion });
+  else
+    node.data.submit({
+      ...request,
+      definition: quoinExec,
+      args: fencedArguments(request, token),
+      completion,
+    });
 }

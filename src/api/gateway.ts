@@ -4,7 +4,7 @@
  */
 import { ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
 import type { Completion, QuorumChoice, ReadConsistency } from '../replication/request.js';
-import type { NodeServer } from '../server/types.js';
+import type { NodeServer, NodeState } from '../server/types.js';
 import { commandByName } from '../store/registry.js';
 import { ErrorReply, type Reply } from '../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../store/types.js';
@@ -78,7 +78,7 @@ export function submit(
 }
 
 /** The code that says why a node does not serve. */
-export function codeOfPhase(phase: ReturnType<NodeServer['state']>['phase']): ErrorCode {
+export function codeOfPhase(phase: NodeState['phase']): ErrorCode {
   switch (phase) {
     case 'stopping':
       return 'SHUTTING_DOWN';
@@ -92,9 +92,9 @@ export function codeOfPhase(phase: ReturnType<NodeServer['state']>['phase']): Er
 }
 
 export function bucketNamed(gateway: Pick<Gateway, 'node'>, name: string): BucketDescription {
-  const bucket = gateway.node.bucketByName(name);
+  const bucket = gateway.node.data.bucketByName(name);
   if (bucket !== undefined) return bucket;
-  const { phase, reason } = gateway.node.state();
+  const { phase, reason } = gateway.node.status.state();
   // Without a cluster map the node cannot tell whether the bucket exists.
   if (phase !== 'serving') throw new QuoinError(codeOfPhase(phase), reason || `the node is ${phase}`);
   throw new QuoinError('UNKNOWN_BUCKET', `no bucket '${name}'`);

@@ -31,9 +31,9 @@ export class EventStream {
 
   /** `guard` is absent for an embedded node, which has no users. */
   constructor(node: NodeServer, { bucket, prefix, after }: WatchedKeys, guard?: RightsGuard) {
-    this.#watch = node.watch(bucket, prefix, after, () => this.#wake());
+    this.#watch = node.data.watch(bucket, prefix, after, () => this.#wake());
     this.#guard = guard;
-    this.#mapBarrier = guard && node.channels.mapBarrier;
+    this.#mapBarrier = guard && node.data.channels.mapBarrier;
     this.#stopGuarding = guard?.onRevoked(() => this.#wake());
   }
 

@@ -99,7 +99,7 @@ export class CallHost {
     this.#locks = new LockQueue(node);
     this.#limits = limits;
     this.#send = send;
-    node.invite({ beginTurn: () => {}, endTurn: () => this.flush() });
+    node.data.loop.invite({ beginTurn: () => {}, endTurn: () => this.flush() });
   }
 
   receive(packet: Packet): void {
@@ -127,7 +127,7 @@ export class CallHost {
   }
 
   #carryOut(call: Call): void {
-    const bucket = this.#node.bucketByName(call.bucket);
+    const bucket = this.#node.data.bucketByName(call.bucket);
     if (bucket === undefined) {
       this.#complete(call.id, this.#unknownBucket(call.bucket));
       return;
@@ -250,7 +250,7 @@ export class CallHost {
   }
 
   #unknownBucket(name: string): ErrorReply {
-    const { phase, reason } = this.#node.state();
+    const { phase, reason } = this.#node.status.state();
     switch (phase) {
       case 'serving':
         return ErrorReply.of('UNKNOWN_BUCKET', `no bucket '${name}'`);

@@ -190,7 +190,8 @@ export class NodeRunner {
 
   #check(node: Node): void {
     if (this.#isReady) {
-      const isLeaving = this.#isLeaveRequested && (node.isLeaving || this.#requests.size > 0);
+      const isLeaving =
+        this.#isLeaveRequested && (node.status.lifecycle.isLeaving || this.#requests.size > 0);
       this.#report(isLeaving ? explainNotLeft(node) : undefined);
       if (!isLeaving) this.#stopPolling();
       return;
@@ -199,7 +200,7 @@ export class NodeRunner {
     this.#report(reason);
     if (reason !== undefined) return;
     this.#isReady = true;
-    this.#wasMember = !node.isLeaving;
+    this.#wasMember = !node.status.lifecycle.isLeaving;
     this.#post({ kind: 'ready' });
   }
 
@@ -240,7 +241,7 @@ export class NodeRunner {
 }
 
 async function leaveQuickly({ node, ended }: ServedNode): Promise<void> {
-  if (node.state().phase !== 'serving') return;
+  if (node.status.state().phase !== 'serving') return;
   const ending = new AbortController();
   const { signal } = ending;
   const removed = node.leave(signal).then(() => ended);

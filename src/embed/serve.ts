@@ -76,8 +76,8 @@ function tlsOf({ security, cluster, node }: NodeConfiguration, logger: Logger): 
 /** Users are stored in the cluster map, so `report` is called once, when the map is first known. */
 function onceMapIsKnown(node: Node, report: (users: ClusterMap['users']) => void): void {
   let isKnown = false;
-  node.watchTicks(() => {
-    const map = node.map();
+  node.status.lifecycle.watchTicks(() => {
+    const map = node.status.map();
     if (isKnown || map === undefined) return;
     isKnown = true;
     report(map.users);
@@ -185,9 +185,9 @@ export async function serveNode(
     throw error;
   });
   const localLogin = new LocalLogin(configuration.node.dataDir);
-  const access = new AccessControl(() => node.users(), audit, localLogin);
+  const access = new AccessControl(() => node.status.users(), audit, localLogin);
   created.node = node;
-  if (security !== undefined) security.nodes = () => node.map()?.nodes;
+  if (security !== undefined) security.nodes = () => node.status.map()?.nodes;
   created.access = access;
   const warnings = (): readonly string[] => [
     ...exposureOf({
@@ -198,7 +198,7 @@ export async function serveNode(
     }),
     ...(security?.warnings() ?? []),
   ];
-  const stopCollecting = collectWhenQuiet(() => node.counters().memoryBytes);
+  const stopCollecting = collectWhenQuiet(() => node.status.counters().memoryBytes);
   const doors: { close(): Promise<void> }[] = [];
   const early = waiting?.take() ?? [];
   const close = async (): Promise<void> => {

@@ -3,10 +3,12 @@ import { isEphemeralId } from '../base/ephemeral-ids.js';
 import { describeObstacles } from '../replication/obstacle.js';
 import type { NodeServer } from '../server/types.js';
 
-type Observed = Pick<NodeServer, 'state' | 'obstacles' | 'members' | 'map'>;
+type Observed = Pick<NodeServer, 'status'>;
 
 function describeUnreachable(node: Observed): string[] {
-  const ids = node.members().flatMap(({ id, reachable }) => (reachable || isEphemeralId(id) ? [] : [id]));
+  const ids = node.status.membership
+    .states()
+    .flatMap(({ id, reachable }) => (reachable || isEphemeralId(id) ? [] : [id]));
   if (ids.length === 0) return [];
   const pronoun = ids.length === 1 ? 'it' : 'them';
   return [`${ids.join(', ')} cannot be reached: start ${pronoun} again with the same data directory`];
@@ -14,9 +16,9 @@ function describeUnreachable(node: Observed): string[] {
 
 /** Returns undefined when the node answers requests. */
 export function explainNotReady(node: Observed): string | undefined {
-  const { phase, reason } = node.state();
+  const { phase, reason } = node.status.state();
   if (phase !== 'serving') return reason;
-  const obstacles = node.obstacles().filter(({ isCovered }) => isCovered !== true);
+  const obstacles = node.status.lifecycle.obstacles().filter(({ isCovered }) => isCovered !== true);
   if (obstacles.length === 0) return undefined;
   return [...describeObstacles(obstacles), ...describeUnreachable(node)].join('; ');
 }
@@ -24,7 +26,7 @@ export function explainNotReady(node: Observed): string | undefined {
 /** Returns undefined while nothing holds up the transfer of the node's data. */
 export function explainNotLeft(node: Observed): string | undefined {
   const reasons = describeUnreachable(node);
-  if (node.map()?.movesPausedSince !== undefined)
+  if (node.status.map()?.movesPausedSince !== undefined)
     reasons.push('slot migrations are paused: run `quoin cluster rebalance --resume`');
   return explainNotReady(node) ?? (reasons.length === 0 ? undefined : reasons.join('; '));
 }

@@ -63,16 +63,16 @@ function checkSamePolicy(existing: BucketDescription, wanted: BucketSpecificatio
 
 /** Creates the bucket unless it exists with the same policy. */
 export async function ensureBucket(
-  node: Pick<NodeServer, 'bucketByName' | 'createBucket'>,
+  node: Pick<NodeServer, 'data' | 'admin'>,
   wanted: BucketSpecification,
 ): Promise<{ readonly bucket: BucketDescription; readonly isNew: boolean }> {
-  let bucket = node.bucketByName(wanted.name);
+  let bucket = node.data.bucketByName(wanted.name);
   if (bucket === undefined) {
     try {
-      return { bucket: await node.createBucket(wanted), isNew: true };
+      return { bucket: await node.admin.buckets.create(wanted), isNew: true };
     } catch (error) {
       // Another instance may have created it at the same time.
-      bucket = node.bucketByName(wanted.name);
+      bucket = node.data.bucketByName(wanted.name);
       if (bucket === undefined) throw error;
     }
   }

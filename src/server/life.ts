@@ -5,7 +5,7 @@
  * nothing, and `reason` contains the cause.
  */
 
-import type { KnownUsers, UserDescription } from '../access/user.js';
+import type { UserDescription } from '../access/user.js';
 import { asError, invariant, QuoinError } from '../base/errors.js';
 import { levelOf, type Release } from '../base/levels.js';
 import type { Logger } from '../base/logger.js';
@@ -22,7 +22,7 @@ import type { NodeConfiguration } from './configuration/types.js';
 import { NodeParts, type NodeResources } from './parts.js';
 import { type Ticked, TickPace } from './tick-pace.js';
 import type { ClientTraffic } from './traffic/client-traffic.js';
-import type { NodeServer } from './types.js';
+import type { NodeState } from './types.js';
 
 export interface NodeDependencies {
   readonly env: Env;
@@ -66,12 +66,10 @@ const WAITING_REPORTED_AFTER_MS = 5000;
 /** Requests may wait slightly longer than the longest time-out of a quorum. */
 const ACTIVE_MARGIN_MS = 1000;
 
-type Phase = ReturnType<NodeServer['state']>['phase'];
-
 export class NodeLife implements Ticked {
   readonly parts: NodeParts;
   readonly startedAtMs: number;
-  phase: Phase = 'starting';
+  phase: NodeState['phase'] = 'starting';
   /** The cause of the failure, or undefined if the node has not failed. */
   failure: Error | undefined;
   /** Whether the cluster has decided that this node leaves. */
@@ -79,7 +77,7 @@ export class NodeLife implements Ticked {
   /** The map found on disk at startup. Hellos carry it until it is adopted. */
   storedMap: ClusterMap | undefined;
   /** Functions that are called with each tick. */
-  readonly tickWatchers: ((lateMs: number) => void)[] = [];
+  readonly #tickWatchers: ((lateMs: number) => void)[] = [];
   readonly #configuration: NodeConfiguration;
   readonly #env: Env;
   readonly #logger: Logger;
@@ -148,17 +146,6 @@ export class NodeLife implements Ticked {
     return this.phase === 'serving' ? undefined : this.reason;
   }
 
-  users(): KnownUsers {
-    const { known, topology } = this.parts;
-    const map = known.current ?? this.storedMap;
-    if (map !== undefined) return map.users;
-    if (!topology.isFirst) return 'unknown';
-    const { users } = this.#resources;
-    if (users.length > 0) return users;
-    // The configuration may be older than the users of the cluster, and this directory may be new, so the other nodes have to be asked.
-    return this.#configuration.cluster.join.length === 0 ? 'none yet' : 'unknown';
-  }
-
   /** Returns the reasons why a serving node is not ready, or an empty list when it is. */
   obstacles(): readonly Obstacle[] {
     const { known, logs, membership, eventual } = this.parts;
@@ -172,8 +159,8 @@ export class NodeLife implements Ticked {
       : [...found, { text: 'waits for the first contact with all other nodes' }];
   }
 
-  clusterTimeMs(): number {
-    return this.parts.time.at(this.#env.clock.monotonicMs());
+  watchTicks(watcher: (lateMs: number) => void): void {
+    this.#tickWatchers.push(watcher);
   }
 
   /** Records an activity that later ticks may have to continue. */
@@ -195,7 +182,7 @@ export class NodeLife implements Ticked {
     } catch (error) {
       this.fail(asError(error));
     }
-    for (const watcher of this.tickWatchers) watcher(lateMs);
+    for (const watcher of this.#tickWatchers) watcher(lateMs);
   }
 
   isAtRest(): boolean {

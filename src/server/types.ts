@@ -1,14 +1,7 @@
 /** The interface of a node for its client servers (`src/api`), for embedding programs and for the simulator's workloads. */
 
-import type { KnownUsers, UserDescription } from '../access/user.js';
-import type {
-  BucketChanges,
-  BucketSpecification,
-  ClusterMap,
-  NodeDescription,
-  OwnedSlots,
-  SlotMovement,
-} from '../cluster/map.js';
+import type { KnownUsers } from '../access/user.js';
+import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { LoadDigest } from '../protocol/swim/types.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
@@ -20,8 +13,14 @@ import type { ScriptNode } from '../store/scripts/script-node.js';
 import type { HottestSlot } from '../store/slots/slot-loads.js';
 import type { BucketDescription } from '../store/types.js';
 import type { TopologyName } from '../topology/names.js';
-import type { ShardDescription } from '../topology/static/shards.js';
-import type { RingPlace } from '../topology/topology.js';
+import type {
+  BucketAdministration,
+  NodeAdministration,
+  RingPlace,
+  ShardAdministration,
+  SlotAdministration,
+  UserAdministration,
+} from '../topology/topology.js';
 import type { BackupProgress, BackupRequest } from './backup/index.js';
 import type { Channels } from './channels/channels.js';
 import type { RoomState } from './disk-room/room-watch.js';
@@ -102,45 +101,39 @@ export interface DiskStatus {
   readonly totalBytes?: number;
 }
 
+export interface NodeState {
+  /** 'starting' until the node has recovered and knows a map. 'failed' after a disk failure, when it acknowledges nothing. */
+  readonly phase: 'starting' | 'serving' | 'stopping' | 'failed';
+  readonly reason: string;
+}
+
 /** A running node. */
 export interface NodeServer {
   readonly id: NodeId;
   readonly version: string;
-  /** The level that the cluster uses, and the releases of its nodes. */
-  readonly level: LevelStatus;
   readonly topology: TopologyName;
+  readonly data: DataApi;
+  readonly admin: AdminApi;
+  readonly status: StatusApi;
+  stop(): Promise<void>;
+}
+
+/** Serves clients' requests: commands, watches and publish/subscribe. */
+export interface DataApi {
   /** Publish/subscribe over the whole cluster. */
   readonly channels: Channels;
   /** The information about this node that is available to scripts running on it. */
   readonly scriptNode: Pick<ScriptNode, 'info'>;
-  /** The statistics that the client servers collect. */
-  readonly traffic: ClientTraffic;
-  /** Collects reports from all nodes, for displaying the cluster. */
-  readonly reports: Reports;
-  /** The requests of this node's clients in the last hour. */
-  readonly rates: RateHistory;
-  /**
-   * Returns the current cluster map, or the one of an earlier epoch. Returns undefined if the cluster has not formed, or the node
-   * does not know that map.
-   */
-  map(epoch?: number): ClusterMap | undefined;
-  /** Returns the cluster's users, or undefined if it has none. A starting node uses its stored map or its configuration. */
-  users(): KnownUsers;
-  self(): NodeDescription;
-  /** 'starting' until the node has recovered and knows a map. 'failed' after a disk failure, when it acknowledges nothing. */
-  state(): { readonly phase: 'starting' | 'serving' | 'stopping' | 'failed'; readonly reason: string };
-  disk(): DiskStatus;
-  /** Whether the cluster has decided that this node leaves. Clients should then use other nodes. */
-  readonly isLeaving: boolean;
-  /** Returns the node's position on a ring without a master, or undefined if there is no ring or the node does not serve yet. */
-  ringPlace(): RingPlace | undefined;
-  /**
-   * Returns true when the cluster can lose another node as safely as before this one was away, and every group that requests need
-   * has a leader.
-   */
-  ready(): boolean;
-  /** Returns the reasons for which a serving node is not ready, or an empty list when it is. */
-  obstacles(): readonly Obstacle[];
+  /** The loop that batches the work of the node. */
+  readonly loop: {
+    /** Registers a client server to be called in the node's loop iterations from now on. */
+    invite(participant: TurnParticipant): void;
+    /**
+     * Signals that all requests of this event loop iteration have been submitted, so that they start now rather than in the next
+     * one. This call is optional.
+     */
+    runScheduled(): void;
+  };
   /** Executes a command. Never throws. */
   submit(request: Request): void;
   /**
@@ -149,14 +142,10 @@ export interface NodeServer {
    */
   wait(request: Request, route?: Route): RunningWait | undefined;
   /**
-   * Signals that all requests of this event loop iteration have been submitted, so that they start now rather than in the next
-   * one. This call is optional.
+   * Watches the keys of a linearizable bucket that begin with a prefix. `after` is the encoded position to resume from, or
+   * undefined to start now. `onEvents` is called when there are events to take. Throws `QuoinError`.
    */
-  beginSubmitted(): void;
-  /** Registers a client server to be called in the node's loop iterations from now on. */
-  invite(participant: TurnParticipant): void;
-  /** Calls back with each regular wake-up of the node. `lateMs` is its delay, because the event loop was busy. */
-  watchTicks(watcher: (lateMs: number) => void): void;
+  watch(bucket: BucketDescription, prefix: Buffer, after: string | undefined, onEvents: () => void): Watch;
   bucketByName(name: string): BucketDescription | undefined;
   bucketById(id: number): BucketDescription | undefined;
   /**
@@ -167,51 +156,6 @@ export interface NodeServer {
     slot: number,
     bucket?: BucketDescription,
   ): { readonly group: number; readonly leader: NodeId | undefined };
-  groupStatus(): GroupStatus[];
-  counters(): NodeCounters;
-  /** Returns the bytes of keys and values that this node stores, by bucket id. */
-  bucketBytes(): ReadonlyMap<number, number>;
-  /** Returns undefined until the cluster is known. */
-  eventualStatistics(): EventualStatistics | undefined;
-  /** Returns cluster time, which the versions in eventual buckets contain, in milliseconds since 1970. */
-  clusterTimeMs(): number;
-  /** Returns all members including this node, in the order of the map. */
-  members(): readonly MemberStatus[];
-  /** Returns whether a peer is connected. For this node itself it is true. */
-  peerConnected(node: NodeId): boolean;
-  /** Explains for users why a peer cannot be reached, with the result for each address. Returns undefined if it is reachable. */
-  peerProblem(node: NodeId): string | undefined;
-  /** Returns the digest of a slot in this node's replica (for tests and `DEBUG`). */
-  digestOfSlot(slot: number): number;
-  /** Returns the digest of a slot in all eventual buckets of this node. */
-  eventualDigestOfSlot(slot: number): number;
-  /** Returns the slot with the most requests that this node has served recently, or undefined if there were none. */
-  hottestSlot(): HottestSlot | undefined;
-
-  createBucket(specification: BucketSpecification): Promise<BucketDescription>;
-  updateBucket(name: string, changes: BucketChanges): Promise<BucketDescription>;
-  dropBucket(name: string): Promise<void>;
-  /** Decides that a node leaves. It is removed from the map when others hold its data. `givesUp`: see `NodeAdministration`. */
-  removeNode(id: NodeId, givesUp?: boolean): Promise<NodeDescription>;
-  /** Decides that a spare replaces another node. */
-  replaceNode(id: NodeId, by: NodeId, givesUp?: boolean): Promise<NodeDescription>;
-  /**
-   * Decides that slots move to these groups. Resolves with all planned moves. `ClusterMap.moves` shows their progress. `epoch` is
-   * that of the map for which the moves were planned. With any other map they are rejected.
-   */
-  moveSlots(owners: readonly OwnedSlots[], epoch?: number): Promise<readonly SlotMovement[]>;
-  /** Plans which slots must move so that all groups have the same amount, and decides the plan unless it is a dry run. */
-  rebalance(by: Measure, isDryRun: boolean): Promise<RebalancePlan>;
-  moveProgress(): MoveProgress;
-  /** Decides that no further slot starts to move, or that moves continue. Slots that are already moving still arrive. */
-  pauseMoves(paused: boolean): Promise<readonly SlotMovement[]>;
-  /**
-   * Decides the new state of a user. Its `revision` is that of the state from which it was made. Rejects with CONDITION_FAILED if
-   * the user has changed since.
-   */
-  setUser(user: UserDescription): Promise<UserDescription>;
-  /** Removes either all of these users or none. */
-  removeUsers(names: readonly string[]): Promise<void>;
   /**
    * Returns the keys of a bucket that were written after these positions in the logs that this node leads. Without positions, it
    * returns only the current ends of the logs. Returns undefined if the logs no longer go back that far.
@@ -219,23 +163,6 @@ export interface NodeServer {
   keysWritten(bucket: BucketDescription, since?: LogPositions): WrittenKeys | undefined;
   /** Returns whether this node orders the writes of the key. */
   leadsKey(bucket: BucketDescription, key: Buffer): boolean;
-  /** Returns the primary of a group for its buckets with primary replication, as far as this node knows. */
-  primaryOf(group: number): NodeId | undefined;
-  /** Makes another node the primary of a group. Resolves with the new primary. */
-  failover(group: number, to?: NodeId): Promise<NodeId>;
-  /** Resolves when this node has no keys left that belong to other nodes (`cleaning.ts`). */
-  clean(): Promise<void>;
-  /** Doubles the shards of a static store. The list starts with the existing ones. Resolves when their slots start to move. */
-  reshard(shards: readonly ShardDescription[]): Promise<ClusterMap>;
-  /**
-   * Watches the keys of a linearizable bucket that begin with a prefix. `after` is the encoded position to resume from, or
-   * undefined to start now. `onEvents` is called when there are events to take. Throws `QuoinError`.
-   */
-  watch(bucket: BucketDescription, prefix: Buffer, after: string | undefined, onEvents: () => void): Watch;
-  /** Streams a backup as bytes (`backup/format.ts`). Rejects when it cannot start. Later failures are reported in its last chunk. */
-  backup(request: BackupRequest): AsyncGenerator<Buffer, void, undefined>;
-  /** Returns the backups that this node is making. */
-  backups(): readonly BackupProgress[];
   /**
    * Waits until this node's earlier writes are on at least `replicas` followers, or the timeout expires. Returns the number of
    * followers that have them.
@@ -246,5 +173,101 @@ export interface NodeServer {
     timeoutMs: number,
     bucket?: BucketDescription,
   ): Promise<number>;
-  stop(): Promise<void>;
+}
+
+/** Changes the cluster, and runs the operators' other tasks. */
+export interface AdminApi {
+  readonly buckets: Pick<BucketAdministration, 'create' | 'update' | 'drop'>;
+  readonly nodes: Pick<NodeAdministration, 'remove' | 'replace'>;
+  readonly slots: Pick<SlotAdministration, 'plan' | 'pause'>;
+  readonly users: UserAdministration;
+  /** Rejects with NOT_SUPPORTED unless the cluster is a static store. */
+  readonly shards: ShardAdministration;
+  readonly level: Pick<LevelStatus, 'raise'>;
+  readonly rebalancer: {
+    /** Plans which slots must move so that all groups have the same amount, and decides the plan unless it is a dry run. */
+    rebalance(by: Measure, isDryRun: boolean): Promise<RebalancePlan>;
+    readonly progress: MoveProgress;
+  };
+  readonly failovers: {
+    /** Returns the primary of a group for its buckets with primary replication, as far as this node knows. */
+    primaryOf(group: number): NodeId | undefined;
+    /** Makes another node the primary of a group. Resolves with the new primary. */
+    order(group: number, to?: NodeId): Promise<NodeId>;
+  };
+  readonly backups: {
+    /** Streams a backup as bytes (`backup/format.ts`). Rejects when it cannot start. Later failures are reported in its last chunk. */
+    make(request: BackupRequest): AsyncGenerator<Buffer, void, undefined>;
+    /** The backups that this node is making. */
+    readonly running: readonly BackupProgress[];
+  };
+  /** Resolves when this node has no keys left that belong to other nodes (`cleaning.ts`). */
+  clean(): Promise<void>;
+}
+
+/** Reports the state of the node, and that of the cluster as far as the node knows it. */
+export interface StatusApi {
+  readonly lifecycle: {
+    /** Whether the cluster has decided that this node leaves. Clients should then use other nodes. */
+    readonly isLeaving: boolean;
+    /** Returns the reasons for which a serving node is not ready, or an empty list when it is. */
+    obstacles(): readonly Obstacle[];
+    /** Calls back with each regular wake-up of the node. `lateMs` is its delay, because the event loop was busy. */
+    watchTicks(watcher: (lateMs: number) => void): void;
+  };
+  /** The level that the cluster uses, and the releases of its nodes. */
+  readonly level: Omit<LevelStatus, 'raise'>;
+  readonly membership: {
+    /** Returns all members including this node, in the order of the map. */
+    states(): readonly MemberStatus[];
+  };
+  readonly peers: {
+    /** Explains for users why a peer cannot be reached, with the result for each address. Returns undefined if it is reachable. */
+    problemOf(node: NodeId): string | undefined;
+  };
+  readonly eventual: {
+    /** Returns undefined until the cluster is known. */
+    statistics(): EventualStatistics | undefined;
+    /** Returns the digest of a slot in all eventual buckets of this node. */
+    digestOfSlot(slot: number): number;
+  };
+  readonly engines: {
+    /** Returns the bytes of keys and values that this node stores, by bucket id. */
+    bucketBytes(): ReadonlyMap<number, number>;
+  };
+  readonly loads: {
+    /** Returns the slot with the most requests that this node has served recently, or undefined if there were none. */
+    hottest(): HottestSlot | undefined;
+  };
+  /** The statistics that the client servers collect. */
+  readonly traffic: ClientTraffic;
+  /** Collects reports from all nodes, for displaying the cluster. */
+  readonly reports: Reports;
+  /** The requests of this node's clients in the last hour. */
+  readonly rates: RateHistory;
+  state(): NodeState;
+  /**
+   * Returns true when the cluster can lose another node as safely as before this one was away, and every group that requests need
+   * has a leader.
+   */
+  ready(): boolean;
+  self(): NodeDescription;
+  /**
+   * Returns the current cluster map, or the one of an earlier epoch. Returns undefined if the cluster has not formed, or the node
+   * does not know that map.
+   */
+  map(epoch?: number): ClusterMap | undefined;
+  /** Returns the cluster's users, or undefined if it has none. A starting node uses its stored map or its configuration. */
+  users(): KnownUsers;
+  /** Returns cluster time, which the versions in eventual buckets contain, in milliseconds since 1970. */
+  clusterTimeMs(): number;
+  disk(): DiskStatus;
+  /** Returns the node's position on a ring without a master, or undefined if there is no ring or the node does not serve yet. */
+  ringPlace(): RingPlace | undefined;
+  groupStatus(): GroupStatus[];
+  counters(): NodeCounters;
+  /** Returns whether a peer is connected. For this node itself it is true. */
+  peerConnected(node: NodeId): boolean;
+  /** Returns the digest of a slot in this node's replica (for tests and `DEBUG`). */
+  digestOfSlot(slot: number): number;
 }

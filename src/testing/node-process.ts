@@ -76,7 +76,10 @@ export class NodeProcess {
   /** True when requests are answered without waiting for an election. */
   get isReady(): boolean {
     const { node } = this;
-    return node.state().phase === 'serving' && node.obstacles().every(({ isCovered }) => isCovered === true);
+    return (
+      node.status.state().phase === 'serving' &&
+      node.status.lifecycle.obstacles().every(({ isCovered }) => isCovered === true)
+    );
   }
 
   /** Serves a connection of `quoin/client`. The HTTP server is loaded for the first one, because most tests have none. */

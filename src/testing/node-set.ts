@@ -64,7 +64,7 @@ export class NodeSet {
   }
 
   get #connected(): NodeProcess[] {
-    return this.running.filter(({ node }) => !this.#network.isIsolated(node.self().grpc));
+    return this.running.filter(({ node }) => !this.#network.isIsolated(node.status.self().grpc));
   }
 
   get #hasMajority(): boolean {
@@ -105,7 +105,7 @@ export class NodeSet {
     const process = this.find(id);
     if (process === undefined) throw new QuoinError('CLOSED', `node ${id} does not run`);
     await ensureBucket(process.node, wanted);
-    await this.#untilReady(({ node }) => node.bucketByName(wanted.name) !== undefined);
+    await this.#untilReady(({ node }) => node.data.bucketByName(wanted.name) !== undefined);
   }
 
   /** Returns the node that leads the first keys of the bucket `default`. */
@@ -151,8 +151,8 @@ export class NodeSet {
   #findLeader(): string | undefined {
     const connected = this.#connected;
     const [leader, ...others] = connected.map(({ node }) => {
-      const bucket = node.bucketByName('default');
-      return bucket && node.locate(placesOf(bucket).slotOf(Buffer.alloc(0)), bucket).leader;
+      const bucket = node.data.bucketByName('default');
+      return bucket && node.data.locate(placesOf(bucket).slotOf(Buffer.alloc(0)), bucket).leader;
     });
     const isAgreed = others.every((other) => other === leader);
     return isAgreed && connected.some(({ node }) => node.id === leader) ? leader : undefined;
@@ -168,7 +168,7 @@ export class NodeSet {
       if (performance.now() > deadlineMs) {
         const reasons = this.#connected.map(
           ({ node }) =>
-            `${node.id}: ${[node.state().reason, ...describeObstacles(node.obstacles())].join(', ')}`,
+            `${node.id}: ${[node.status.state().reason, ...describeObstacles(node.status.lifecycle.obstacles())].join(', ')}`,
         );
         throw new QuoinError('TIMEOUT', `the test nodes are not ready (${reasons.join('; ')})`);
       }

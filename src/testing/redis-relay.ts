@@ -39,7 +39,7 @@ export class RedisRelay {
   /** Connects the client to a node, with the settings that it had at the previous one. Without a node the connection is closed. */
   attach(process: NodeProcess | undefined): void {
     const before = this.#session;
-    const bucket = process?.node.bucketByName(before?.bucket.name ?? 'default');
+    const bucket = process?.node.data.bucketByName(before?.bucket.name ?? 'default');
     const isPortable = before === undefined || (bucket !== undefined && this.#isPortable(before));
     if (process === undefined || !isPortable || this.#socket.readableEnded) {
       this.close();

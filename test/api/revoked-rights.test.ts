@@ -36,7 +36,7 @@ listen: { resp: '127.0.0.1:${resp}', http: '127.0.0.1:${http}', grpc: '127.0.0.1
 cluster: { join: [${peers}] }`;
     nodes.push(await serveNode(parseConfiguration(text, 'test'), SILENT_LOGGER));
   }
-  await vi.waitUntil(() => nodes.every(({ node }) => node.ready()), DEADLINE);
+  await vi.waitUntil(() => nodes.every(({ node }) => node.status.ready()), DEADLINE);
 }, 2 * DEADLINE.timeout);
 
 afterAll(async () => {
@@ -119,7 +119,7 @@ async function startWaiting<T>(
   method: 'wait' | 'watch',
   start: () => Promise<T>,
 ): Promise<{ outcome: Promise<T> }> {
-  const spy = vi.spyOn(nodes[2]!.node, method);
+  const spy = vi.spyOn(nodes[2]!.node.data, method);
   const outcome = start();
   await vi.waitUntil(() => spy.mock.calls.length > 0, DEADLINE);
   spy.mockRestore();
@@ -321,10 +321,10 @@ describe('a node that sees a write before the change of the user', () => {
       this: NodeLife,
       map: ClusterMap,
     ) {
-      if (this.parts.channels === node.channels) delayed.push(() => adopt.call(this, map));
+      if (this.parts.channels === node.data.channels) delayed.push(() => adopt.call(this, map));
       else adopt.call(this, map);
     });
-    const waiting = vi.spyOn(node.channels.mapBarrier, 'wait');
+    const waiting = vi.spyOn(node.data.channels.mapBarrier, 'wait');
     try {
       await scene.change(rules);
       waiting.mockClear();
@@ -380,7 +380,12 @@ test('a disabled user keeps a connection that waits for nothing, as in Redis', a
 
 test('keyspace events name only keys that the user may read, in its buckets', async () => {
   const scene = await Scene.open();
-  await nodes[0]!.node.createBucket({ name: 'foreign', replication: 'raft', engine: 'memory', ttlMs: 0 });
+  await nodes[0]!.node.admin.buckets.create({
+    name: 'foreign',
+    replication: 'raft',
+    engine: 'memory',
+    ttlMs: 0,
+  });
   await scene.write('CONFIG SET notify-keyspace-events KEA');
   await scene.change('resetkeys ~{k}own:* %W~{k}written:* bucket:default');
   const subscriber = await scene.logIn('PSUBSCRIBE __key*');

@@ -39,7 +39,7 @@ describe('removing a node', () => {
     const removing = call('remove', 'n4');
     await waitFor('the request', 20_000, () => isLeaving('n4'));
     decide((nodes) => nodes.map((node) => (node.id === 'n4' ? { ...node, leaving: true } : node)));
-    const looks = vi.spyOn(cluster[1]!, 'groupStatus');
+    const looks = vi.spyOn(cluster[1]!.status, 'groupStatus');
     // The second look begins when the first has been reported.
     await waitFor('two looks', 20_000, () => looks.mock.calls.length >= 3 || undefined);
     decide((nodes) => nodes.filter(({ id }) => id !== 'n4'));
@@ -101,7 +101,7 @@ describe('removing a node', () => {
 test('a node that is down is given up, also when it has died on its way out', async () => {
   await servers.pop()?.close();
   for (const node of cluster) node.disconnected.add('n4');
-  const removals = vi.spyOn(cluster[0]!, 'removeNode');
+  const removals = vi.spyOn(cluster[0]!.admin.nodes, 'remove');
   for (const _ of ['first', 'again'])
     expect((await call('remove', 'n4', '--no-wait', '--json')).code).toBe(0);
   expect(removals.mock.calls).toEqual([
@@ -112,7 +112,7 @@ test('a node that is down is given up, also when it has died on its way out', as
 
 test('a node that does not answer, but has links to others, is not given up', async () => {
   await servers.pop()?.close();
-  const removals = vi.spyOn(cluster[0]!, 'removeNode');
+  const removals = vi.spyOn(cluster[0]!.admin.nodes, 'remove');
   expect((await call('remove', 'n4', '--no-wait', '--json')).code).toBe(0);
   expect(removals.mock.calls).toEqual([['n4', false]]);
 });

@@ -55,11 +55,13 @@ class ShardedNode extends FakeNode {
     })),
   );
 
-  override map(): ClusterMap {
-    return this.#map;
+  constructor() {
+    super({ id: 'shard0' });
+    this.status.map = () => this.#map;
+    this.admin.shards.reshard = async (shards) => this.#reshard(shards);
   }
 
-  override async reshard(shards: readonly ShardDescription[]): Promise<ClusterMap> {
+  #reshard(shards: readonly ShardDescription[]): ClusterMap {
     this.reshardings++;
     const isHalf = 2 * shards.length === this.#map.groups.length;
     const begun = isHalf ? withHalf(this.#map) : withShards(this.#map, shards, 'the new shards');
@@ -77,7 +79,7 @@ let directory: string;
 let file: string;
 
 beforeEach(async () => {
-  node = new ShardedNode({ id: 'shard0' });
+  node = new ShardedNode();
   server = await startHttpServer({ node, address: '127.0.0.1:0' });
   directory = mkdtempSync(join(tmpdir(), 'quoin-reshard-'));
   file = join(directory, 'shards.yaml');
@@ -200,11 +202,11 @@ describe('--dir', () => {
     const dir = join(directory, 'local');
     const basePort = await freeBasePort(quoinPortOffsets(4));
     const [first] = (await prepareCluster({ dir, preset: 'simple', basePort })).nodes;
-    const local = new ShardedNode({ id: 'shard0' });
-    const self = { ...local.map().nodes[0]!, resp: first!.resp, http: first!.http };
-    const map = local.map.bind(local);
-    local.self = () => self;
-    local.map = () => ({ ...map(), nodes: map().nodes.with(0, self) });
+    const local = new ShardedNode();
+    const { map } = local.status;
+    const self = { ...map()!.nodes[0]!, resp: first!.resp, http: first!.http };
+    local.status.self = () => self;
+    local.status.map = () => ({ ...map()!, nodes: map()!.nodes.with(0, self) });
     const resp = await startRespServer({ node: local, address: self.resp });
     const http = await startHttpServer({ node: local, address: self.http });
     onTestFinished(async () => void (await Promise.all([resp.close(), http.close()])));
@@ -213,7 +215,7 @@ describe('--dir', () => {
 
   test('names the ports to ask, whatever QUOIN_URL says', async () => {
     const { dir, local } = await openLocal();
-    writeFileSync(file, PRESENT.replace(SHARDS[0]!.address, local.self().http));
+    writeFileSync(file, PRESENT.replace(SHARDS[0]!.address, local.status.self().http));
     const words = ['cluster', 'reshard', '--dir', dir, '--config', file, '--shards', '1', '--no-wait'];
     const { code, err } = await quoin(words, { QUOIN_URL: `http://${server.address}` });
     expect([code, err]).toEqual([0, '']);

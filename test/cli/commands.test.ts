@@ -240,7 +240,7 @@ describe('a client command', () => {
     });
     for (const options of [[], ['--json']]) {
       expectFailure(await call('bucket', 'drop', 'sessions', ...options), 2, 'USAGE');
-      expect(node.bucketByName('sessions')).toBeDefined();
+      expect(node.data.bucketByName('sessions')).toBeDefined();
     }
     const dropped = await call('bucket', 'drop', 'sessions', '--json', '--yes');
     expect(dropped.out).toBe('{"dropped":"sessions"}\n');
@@ -337,7 +337,7 @@ describe('the status of a cluster', () => {
     const before = first.phase;
     first.phase = { phase: 'starting', reason: 'reading the log' };
     try {
-      const urls = `redis://${first.self().resp},${url}`;
+      const urls = `redis://${first.status.self().resp},${url}`;
       expect((await quoin(['cluster', 'status', '--url', urls])).out).toMatch(/^n1 +starting /m);
       expect((await quoin(['put', 'a', 'b', '--url', urls, '--timeout', '5s'])).out).toBe('OK\n');
     } finally {

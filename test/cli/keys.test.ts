@@ -107,7 +107,7 @@ describe.each([
   });
 
   test('uses the bucket of --bucket or of the URL', async () => {
-    await node.createBucket({ name: 'other', replication: 'raft', engine: 'lmdb', ttlMs: 0 });
+    await node.admin.buckets.create({ name: 'other', replication: 'raft', engine: 'lmdb', ttlMs: 0 });
     await call('put', 'a', 'in other', '--bucket', 'other');
     expectFailure(await call('get', 'a'), 1, 'NOT_FOUND');
     const url = `${environment.QUOIN_URL}/other`;

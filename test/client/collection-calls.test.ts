@@ -114,7 +114,7 @@ describe('other clients', () => {
   test('post the words of a command as JSON', async () => {
     open = await openWay('HTTP', {}, new MachineStore());
     const post = async (words: unknown, query = ''): Promise<unknown> => {
-      const url = `http://${open.nodes[0]!.self().http}/v1/commands/default${query}`;
+      const url = `http://${open.nodes[0]!.status.self().http}/v1/commands/default${query}`;
       return await (await fetch(url, { method: 'POST', body: JSON.stringify(words) })).json();
     };
     expect(await post(['hset', 'hash', 'a', 1, 'b', { base64: '/w==' }])).toEqual({ reply: 2 });
@@ -128,7 +128,7 @@ describe('other clients', () => {
 
   test('send them behind QUOIN.CALL', async () => {
     open = await openWay('the Redis protocol', {}, new MachineStore());
-    const client = await RespClient.open(Number(open.nodes[0]!.self().resp.split(':')[1]));
+    const client = await RespClient.open(Number(open.nodes[0]!.status.self().resp.split(':')[1]));
     await client.call('CLIENT', 'ERRORS', 'CODES');
     const call = (...words: (string | number)[]) => client.call('QUOIN.CALL', 'default', ...words);
     const stamped = ['stamp', 'fedcba9876543210', 1, 1, 0, 'HINCRBY', 'hash', 'token', 5];

@@ -264,7 +264,7 @@ test.each(['the Redis protocol', 'a proxy'] as const)('over %s each call goes to
   const { nodes } = open;
   for (const key of ['a', 'b', 'c', 'd', '{a}e']) {
     await open.bucket().set(key, key);
-    const { leader } = nodes[0]!.locate(slotOf(Buffer.from(key)));
+    const { leader } = nodes[0]!.data.locate(slotOf(Buffer.from(key)));
     expect(nodes.filter(({ requests }) => requests.length > 0).map(({ id }) => id)).toEqual([leader]);
     for (const node of nodes) node.requests.length = 0;
   }

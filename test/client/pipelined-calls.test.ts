@@ -43,7 +43,7 @@ async function until(condition: () => boolean): Promise<void> {
 
 /** Breaks all connections to a node's Redis port. */
 async function cut(node: FakeNode): Promise<void> {
-  const port = Number(node.self().resp.split(':')[1]);
+  const port = Number(node.status.self().resp.split(':')[1]);
   const killer = await RespClient.open(port);
   await killer.call('CLIENT', 'KILL', 'TYPE', 'normal');
   killer.close();

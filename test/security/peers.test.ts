@@ -53,7 +53,7 @@ class Machine {
         logger,
       });
     const node = new FakeNode();
-    const access = new AccessControl(() => node.map()?.users);
+    const access = new AccessControl(() => node.status.map()?.users);
     const loadServices = async () => (server: Parameters<typeof addClientServices>[0]) =>
       addClientServices(server, { node: () => node, access: () => access });
     this.#network = realEnv({ maxConnections: 10, loadServices }, tls).network;

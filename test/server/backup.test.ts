@@ -26,7 +26,7 @@ async function backupOf(
   betweenPieces: () => Promise<void> = async () => undefined,
 ): Promise<Backup> {
   async function* pieces(): AsyncGenerator<Buffer> {
-    for await (const piece of node.backup({ buckets })) {
+    for await (const piece of node.admin.backups.make({ buckets })) {
       yield piece;
       await betweenPieces();
     }
@@ -87,9 +87,9 @@ class Chain {
     return new Promise((resolve) => {
       // A node that has crashed answers nothing.
       const deadline = this.#world.scheduler.schedule(15_000, undefined, () => resolve(false));
-      node.submit({
+      node.data.submit({
         definition: command('SET'),
-        bucket: node.bucketByName('default')!,
+        bucket: node.data.bucketByName('default')!,
         args: [bytes(key), bytes(value)],
         completion: {
           complete: (reply) => {
@@ -136,7 +136,7 @@ function delayCuts(world: NodeWorld): () => void {
 async function followed(node: Node, moments: number): Promise<Map<string, string>[]> {
   const records: BackupRecord[] = [];
   const values: Map<string, string>[] = [];
-  for await (const piece of readBackup(node.backup({ everyMs: 20 }))) {
+  for await (const piece of readBackup(node.admin.backups.make({ everyMs: 20 }))) {
     if (piece.kind === 'records') records.push(...piece.records);
     if (piece.kind !== 'moment') continue;
     const { moment } = piece.moment;
@@ -236,7 +236,7 @@ describe('a backup', () => {
     const { problems, finished } = await backUpUnderLoad('changes', 3, async (world, backup) => {
       if (backup === 0) world.crash(2);
       else if (backup === 1) await world.start(2);
-      else if (backup === 2) await world.nodes.get(1)!.moveSlots([{ first: 0, last: 600, group: 2 }]);
+      else if (backup === 2) await world.nodes.get(1)!.admin.slots.plan([{ first: 0, last: 600, group: 2 }]);
     });
     expect(problems).toEqual([]);
     expect(finished).toBeGreaterThanOrEqual(1);

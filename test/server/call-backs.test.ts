@@ -11,7 +11,7 @@ const NOBODY = 'node-4';
 const inCluster = (world: NodeWorld): readonly string[] =>
   world.nodes
     .get(0)!
-    .map()!
+    .status.map()!
     .nodes.map(({ id }) => id);
 
 describe.each(['managed', 'chord'] as const)('a %s cluster', (topology) => {
@@ -29,8 +29,8 @@ describe.each(['managed', 'chord'] as const)('a %s cluster', (topology) => {
   test('lets a node in once it is reached where it says, and says until then what is wrong', async () => {
     const world = await worldOf('newcomer');
     const newcomer = await world.start(2, { ...options, advertise: NOBODY });
-    await world.until('it knows why it waits', () => /advertise/.test(newcomer.state().reason));
-    expect(newcomer.state().reason).toMatch(/no node answers at node-4:9001, .*`advertise`/);
+    await world.until('it knows why it waits', () => /advertise/.test(newcomer.status.state().reason));
+    expect(newcomer.status.state().reason).toMatch(/no node answers at node-4:9001, .*`advertise`/);
     await world.pass(20_000);
     expect(inCluster(world)).toEqual(['n1', 'n2']);
     expect(world.failures.size).toBe(0);
@@ -64,11 +64,11 @@ describe.each(['managed', 'chord'] as const)('a %s cluster', (topology) => {
     const known = (): string | undefined =>
       world.nodes
         .get(0)!
-        .map()!
+        .status.map()!
         .nodes.find(({ id }) => id === 'n2')?.grpc;
     empty();
     const lost = await world.start(1, { ...options, advertise: NOBODY });
-    await world.until('it knows why it waits', () => /advertise/.test(lost.state().reason));
+    await world.until('it knows why it waits', () => /advertise/.test(lost.status.state().reason));
     expect(known()).toBe('node-1:9001');
   });
 });

@@ -17,7 +17,7 @@ class Listener implements Subscriber {
   readonly received: string[] = [];
 
   constructor(node: Node, kind: SubscriptionKind, name: string) {
-    node.channels.subscriptions.add(kind, Buffer.from(name), this);
+    node.data.channels.subscriptions.add(kind, Buffer.from(name), this);
   }
 
   receive({ payload }: ChannelMessage): void {
@@ -26,7 +26,7 @@ class Listener implements Subscriber {
 }
 
 function publish(node: Node, channel: string, payload: string, isSharded?: boolean): Promise<number> {
-  return node.channels.publish(Buffer.from(channel), Buffer.from(payload), isSharded);
+  return node.data.channels.publish(Buffer.from(channel), Buffer.from(payload), isSharded);
 }
 
 const httpOf = (number: number): string => `${splitAddress(addressOfNode(number)).host}:8001`;
@@ -65,7 +65,7 @@ describe('a cluster', () => {
       for (const { received } of [...listeners, byPattern]) expect(received).toEqual(ids);
       expect(await world.settled(publish(nodes[0]!, 'news', 'to a shard', true))).toBe(1);
       expect(sharded.received).toEqual(['to a shard']);
-      const last = nodes.at(-1)!.channels;
+      const last = nodes.at(-1)!.data.channels;
       const names = [Buffer.from('news'), Buffer.from('other')];
       expect(await world.settled(last.countsOf('channel', names))).toEqual([nodes.length, 0]);
       expect((await world.settled(last.names('pattern'))).map(String)).toEqual(['n?ws']);
@@ -101,7 +101,9 @@ describe('a cluster', () => {
     expect(await publishFor('b')).toEqual([1, 2]);
     expect(await publishFor('c')).toEqual([1, 0]);
     await world.pass(4000);
-    await world.until('the node is awaited again', () => first.members().every(({ reachable }) => reachable));
+    await world.until('the node is awaited again', () =>
+      first.status.membership.states().every(({ reachable }) => reachable),
+    );
     expect(await publishFor('d')).toEqual([2, 0]);
     const last = publish(first, 'news', 'e');
     world.crash(1);

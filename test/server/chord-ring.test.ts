@@ -25,14 +25,15 @@ async function expectAll(world: NodeWorld, node: Node, end: number): Promise<voi
     expect(await world.run(node, ['GET', `k${number}`]), `k${number}`).toBe(`v${number}`);
 }
 
-const missed = (node: Node): number => node.members().filter(({ reachable }) => !reachable).length;
+const missed = (node: Node): number =>
+  node.status.membership.states().filter(({ reachable }) => !reachable).length;
 
 /** The last node holds no keys. */
 async function startWithCoordinator(world: NodeWorld, options: StartOptions): Promise<Node[]> {
   const nodes: Node[] = [];
   for (const number of world.machines.keys())
     nodes.push(await world.start(number, number < 3 ? options : { ...options, roles: ['coordinator'] }));
-  await world.until('they serve', () => nodes.every((node) => node.ready()));
+  await world.until('they serve', () => nodes.every((node) => node.status.ready()));
   return nodes;
 }
 
@@ -47,7 +48,7 @@ async function lostByOldRoute(): Promise<number> {
   process.busyUntilMs = world.scheduler.nowMs + STOOD_STILL_MS;
   // It hears nothing of the others when it goes on, but only of the node that has left.
   for (const other of [1, 2]) world.fabric.block(other, 3);
-  await world.settled(nodes[1]!.removeNode('n1'));
+  await world.settled(nodes[1]!.admin.nodes.remove('n1'));
   await world.until('it has left', () => world.failures.has(0), 120_000);
   expect(world.scheduler.nowMs).toBeLessThan(process.busyUntilMs);
   const replies = Array.from({ length: 30 }, (_, number) =>
@@ -82,14 +83,16 @@ describe('a ring without a master', () => {
     const world = new NodeWorld('restart', 3);
     const nodes = await world.startAll(RING);
     await write(world, nodes[0]!, 0, 20);
-    await world.settled(nodes[1]!.createBucket({ ...BUCKET, name: 'more' }));
+    await world.settled(nodes[1]!.admin.buckets.create({ ...BUCKET, name: 'more' }));
     expect(await world.run(nodes[2]!, ['SET', 'k', 'v'], { bucket: 'more' })).toBe('+OK');
     for (const number of [0, 1, 2]) world.crash(number);
     const again = await world.startAll(RING);
     await expectAll(world, again[2]!, 20);
     expect(await world.run(again[0]!, ['GET', 'k'], { bucket: 'more' })).toBe('v');
-    await world.settled(again[0]!.dropBucket('more'));
-    await world.until('all know it', () => again.every((node) => node.bucketByName('more') === undefined));
+    await world.settled(again[0]!.admin.buckets.drop('more'));
+    await world.until('all know it', () =>
+      again.every((node) => node.data.bucketByName('more') === undefined),
+    );
   });
 
   test('begun by one node goes on with two of three dead once others have joined', async () => {
@@ -98,11 +101,13 @@ describe('a ring without a master', () => {
     const nodes: Node[] = [];
     for (const number of world.machines.keys()) {
       nodes.push(await world.start(number, { ...RING, join }));
-      await world.until('it serves', () => nodes[number]!.ready());
+      await world.until('it serves', () => nodes[number]!.status.ready());
     }
     await world.until(
       'each key has three replicas',
-      () => nodes[0]!.map()!.replicas!.begun === 0 && nodes[0]!.bucketByName('default')!.quorum!.n === 3,
+      () =>
+        nodes[0]!.status.map()!.replicas!.begun === 0 &&
+        nodes[0]!.data.bucketByName('default')!.quorum!.n === 3,
       120_000,
     );
     for (const number of [1, 2]) world.crash(number);
@@ -116,14 +121,14 @@ describe('a ring without a master', () => {
     const first = [0, 1, 2, 3].map((number) => world.machines[number]!.address);
     const nodes: Node[] = [];
     for (const number of [0, 1, 2, 3]) nodes.push(await world.start(number, { ...RING, join: first }));
-    await world.until('they serve', () => nodes.every((node) => node.ready()));
+    await world.until('they serve', () => nodes.every((node) => node.status.ready()));
     await write(world, nodes[0]!, 0, 60);
     const fifth = await world.start(4, { ...RING, join: first });
     nodes.push(fifth);
-    await world.until('it serves', () => fifth.ready());
+    await world.until('it serves', () => fifth.status.ready());
     await write(world, fifth, 60, 90);
     await expectAll(world, fifth, 90);
-    await world.settled(nodes[1]!.removeNode('n1'));
+    await world.settled(nodes[1]!.admin.nodes.remove('n1'));
     await write(world, nodes[2]!, 90, 100);
     await world.until('it has left', () => world.failures.has(0), 120_000);
     world.crash(0);
@@ -139,15 +144,15 @@ describe('a ring without a master', () => {
     const nodes: Node[] = [];
     for (const number of world.machines.keys())
       nodes.push(await world.start(number, number === 0 ? first : RING));
-    await world.until('they serve', () => nodes.every((node) => node.ready()));
+    await world.until('they serve', () => nodes.every((node) => node.status.ready()));
     await write(world, nodes[1]!, 0, 20);
-    await world.settled(nodes[1]!.removeNode('n1'));
+    await world.settled(nodes[1]!.admin.nodes.remove('n1'));
     await world.until('it has left', () => world.failures.has(0), 120_000);
     // Only messages that are already under way arrive. A report that is repeated later may be too late.
     await world.pass(20);
     world.crash(0);
     for (const node of nodes.slice(1))
-      expect(node.map()!.nodes.map(({ id }) => id)).toEqual(['n2', 'n3', 'n4', 'n5']);
+      expect(node.status.map()!.nodes.map(({ id }) => id)).toEqual(['n2', 'n3', 'n4', 'n5']);
   });
 
   test('goes on with two of five nodes dead', async () => {
@@ -170,18 +175,18 @@ describe('a ring without a master', () => {
     await world.pass(2000);
     const [first, third, fifth] = [nodes[0]!, nodes[2]!, nodes[4]!];
     const awaited = (): readonly string[] =>
-      [first, third, fifth].flatMap((node) => node.eventualStatistics()!.waitsFor);
+      [first, third, fifth].flatMap((node) => node.status.eventual.statistics()!.waitsFor);
     world.crash(1);
     await world.until('n2 is missed', () => missed(first) === 1);
-    await world.settled(first.removeNode('n2', true));
+    await world.settled(first.admin.nodes.remove('n2', true));
     // Others copy from it now.
     world.crash(3);
     await world.until('they say that they wait for n4', () => awaited().includes('n4'));
     expect(awaited()).not.toContain('n2');
-    await world.settled(third.removeNode('n4', true));
+    await world.settled(third.admin.nodes.remove('n4', true));
     await world.until('its keys have three replicas again', () =>
       [first, third, fifth].every(
-        (node) => node.map()!.nodes.length === 3 && node.map()!.replicas!.begun === 0,
+        (node) => node.status.map()!.nodes.length === 3 && node.status.map()!.replicas!.begun === 0,
       ),
     );
     await expectAll(world, fifth, 20);
@@ -193,14 +198,14 @@ describe('a ring without a master', () => {
     const bucket = (name: string): BucketSpecification => ({ ...BUCKET, name });
     world.separate([0, 1], [2, 3]);
     await world.pass(3000);
-    await world.settled(nodes[0]!.createBucket(bucket('left')));
-    await world.settled(nodes[3]!.createBucket(bucket('right')));
+    await world.settled(nodes[0]!.admin.buckets.create(bucket('left')));
+    await world.settled(nodes[3]!.admin.buckets.create(bucket('right')));
     world.fabric.healAll();
     await world.until('all know both', () =>
-      nodes.every((node) => ['left', 'right'].every((name) => node.bucketByName(name) !== undefined)),
+      nodes.every((node) => ['left', 'right'].every((name) => node.data.bucketByName(name) !== undefined)),
     );
-    expect(new Set(nodes.map((node) => node.bucketByName('left')!.id)).size).toBe(1);
-    expect(new Set(nodes.map((node) => node.map()!.epoch)).size).toBe(1);
+    expect(new Set(nodes.map((node) => node.data.bucketByName('left')!.id)).size).toBe(1);
+    expect(new Set(nodes.map((node) => node.status.map()!.epoch)).size).toBe(1);
   });
 
   test('loses no key when both parts have taken in nodes and written to them', async () => {
@@ -208,7 +213,7 @@ describe('a ring without a master', () => {
     const first = [0, 1, 2, 3].map((number) => world.machines[number]!.address);
     const nodes: Node[] = [];
     for (const number of [0, 1, 2, 3]) nodes.push(await world.start(number, { ...RING, join: first }));
-    await world.until('they serve', () => nodes.every((node) => node.ready()));
+    await world.until('they serve', () => nodes.every((node) => node.status.ready()));
     await write(world, nodes[0]!, 0, 20);
     world.separate([0, 1, 4], [2, 3, 5]);
     for (const number of [4, 5]) nodes.push(await world.start(number, { ...RING, join: first }));
@@ -216,7 +221,8 @@ describe('a ring without a master', () => {
     await world.until('each part has taken one in', () =>
       nodes.every(
         (node) =>
-          node.state().phase === 'serving' && node.obstacles().every(({ isCovered }) => isCovered === true),
+          node.status.state().phase === 'serving' &&
+          node.status.lifecycle.obstacles().every(({ isCovered }) => isCovered === true),
       ),
     );
     await write(world, nodes[4]!, 20, 60);
@@ -224,7 +230,10 @@ describe('a ring without a master', () => {
     world.fabric.healAll();
     await world.until(
       'all have the same nodes, and their keys',
-      () => nodes.every((node) => node.map()!.nodes.length === 6 && node.map()!.replicas!.begun === 0),
+      () =>
+        nodes.every(
+          (node) => node.status.map()!.nodes.length === 6 && node.status.map()!.replicas!.begun === 0,
+        ),
       120_000,
     );
     for (const node of [nodes[0]!, nodes[5]!]) await expectAll(world, node, 100);
@@ -241,9 +250,9 @@ describe('a ring without a master', () => {
       // No key has both of its replicas there.
       world.separate([1, 2, 4], [0, 3]);
       await world.until('they miss each other', () => nodes.every((node) => missed(node) >= 2));
-      for (const name of names) await world.settled(nodes[0]!.createBucket({ ...BUCKET, name }));
-      for (const id of ['n1', 'n4']) await world.settled(nodes[1]!.removeNode(id));
-      await world.until('they are gone', () => nodes[1]!.map()!.nodes.length === 3, 120_000);
+      for (const name of names) await world.settled(nodes[0]!.admin.buckets.create({ ...BUCKET, name }));
+      for (const id of ['n1', 'n4']) await world.settled(nodes[1]!.admin.nodes.remove(id));
+      await world.until('they are gone', () => nodes[1]!.status.map()!.nodes.length === 3, 120_000);
       const written: string[] = [];
       for (let number = 0; number < 40; number++)
         if ((await world.run(nodes[0]!, ['SET', `late${number}`, 'v'])) === '+OK')
@@ -255,14 +264,14 @@ describe('a ring without a master', () => {
       for (const number of [0, 3]) world.crash(number);
       await expectAll(world, nodes[4]!, 20);
       for (const key of written) expect(await world.run(nodes[2]!, ['GET', key]), key).toBe('v');
-      for (const name of names) expect(nodes[2]!.bucketByName(name)).toBeDefined();
+      for (const name of names) expect(nodes[2]!.data.bucketByName(name)).toBeDefined();
     },
   );
 
   test('keeps links with neighbours alone, and answers for every key at every node all the same', async () => {
     const world = new NodeWorld('links', 20);
     const nodes = await world.startAll(RING);
-    const links = nodes.map((node) => node.ringPlace()!.links);
+    const links = nodes.map((node) => node.status.ringPlace()!.links);
     expect(links.reduce((sum, count) => sum + count) / links.length).toBeLessThan(15);
     await write(world, nodes[0]!, 0, 20);
     for (const node of [nodes[7]!, nodes[16]!]) await expectAll(world, node, 20);
@@ -276,7 +285,7 @@ describe('a ring without a master', () => {
     const world = new NodeWorld('successors', 7);
     const nodes = await world.startAll({ ...RING, successors });
     await world.until('all know them', () =>
-      nodes.every((node) => node.ringPlace()!.successors.length === successors),
+      nodes.every((node) => node.status.ringPlace()!.successors.length === successors),
     );
   });
 
@@ -312,7 +321,7 @@ describe('a ring without a master', () => {
     // A third of them at the slow one would take three times as long.
     expect(world.scheduler.nowMs - beganMs).toBeLessThan(60 * 2);
     const rateOf = (node: Node): number =>
-      node.members().find(({ id }) => id === coordinator.id)?.load?.requestsPerSecond ?? 0;
+      node.status.membership.states().find(({ id }) => id === coordinator.id)?.load?.requestsPerSecond ?? 0;
     await world.until('all know', () => nodes.every((node) => rateOf(node) > 0));
   });
 });

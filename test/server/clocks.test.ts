@@ -35,7 +35,7 @@ class ClockWorld extends NodeWorld {
 
   async restart(number: number): Promise<void> {
     const node = await this.start(number, { buckets: BUCKETS });
-    await this.until('it is ready again', () => node.ready());
+    await this.until('it is ready again', () => node.status.ready());
   }
 
   /** How long a key that was written with one second to live is there, at the node that sees it longest. */
@@ -94,7 +94,7 @@ describe.each(['default', 'eventual'])('in bucket %s a key with one second to li
       world.crash(number);
       world.setClock(number, 0);
       const other = world.all[0]!;
-      await world.until('the others lead', () => world.all.every((node) => node.ready()));
+      await world.until('the others lead', () => world.all.every((node) => node.status.ready()));
       await world.expectLivesOneSecond(bucket, other, `other lock ${number}`);
       expect(await world.run(other, ['get', 'lasting'], { bucket })).toBe('v');
       await world.restart(number);
@@ -154,7 +154,7 @@ describe('writes to an eventual bucket', () => {
     }
     const alone = await world.start(0, { buckets: BUCKETS });
     const one = { bucket: 'eventual', quorum: { w: 1 } };
-    await world.until('it serves', () => alone.state().phase === 'serving');
+    await world.until('it serves', () => alone.status.state().phase === 'serving');
     expect(await world.run(alone, ['set', 'alone', 'v'], one)).toBe('+OK');
     world.crash(0, 'keep');
     world.setClock(0, 0);

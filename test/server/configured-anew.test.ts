@@ -32,7 +32,7 @@ async function restart(
   for (const number of numbers) {
     world.crash(number);
     nodes[number] = await world.start(number, { ...BOTH, ...optionsOf(number) });
-    await world.until(`n${number + 1} serves again`, () => nodes.every((node) => node.ready()));
+    await world.until(`n${number + 1} serves again`, () => nodes.every((node) => node.status.ready()));
   }
 }
 
@@ -43,21 +43,21 @@ async function settled(
   isWanted: (node: Node) => boolean,
 ): Promise<void> {
   const isSettled = (node: Node): boolean => {
-    const { replicas, moves, groups } = node.map()!;
+    const { replicas, moves, groups } = node.status.map()!;
     const isChanging = (replicas?.begun ?? 0) > 0 || moves !== undefined;
     return !isChanging && groups.every(({ departing }) => departing === undefined) && isWanted(node);
   };
   const deadlineMs = world.scheduler.nowMs + 300_000;
   while (!nodes.every(isSettled)) {
     if (world.scheduler.nowMs > deadlineMs)
-      expect.fail(`not settled: ${JSON.stringify(nodes[0]!.map()!.groups)}`);
+      expect.fail(`not settled: ${JSON.stringify(nodes[0]!.status.map()!.groups)}`);
     await world.pass(200);
   }
 }
 
-const groupsOf = (node: Node) => node.map()!.groups.filter(({ id }) => id !== 0);
+const groupsOf = (node: Node) => node.status.map()!.groups.filter(({ id }) => id !== 0);
 const slotsOf = (node: Node, id: string): number => {
-  const { slotOwners, groups } = node.map()!;
+  const { slotOwners, groups } = node.status.map()!;
   const group = groups.find(({ id: group, members }) => group !== 0 && members[0] === id)?.id;
   return slotOwners.filter((owner) => owner === group).length;
 };
@@ -86,7 +86,7 @@ test('more replicas are made once all nodes are configured alike', async () => {
   await settled(world, nodes, (node) => groupsOf(node).every(({ members }) => members.length === 3));
   await world.pass(2000);
   world.crash(0);
-  await world.until('the others lead', () => nodes.slice(1).every((node) => node.ready()));
+  await world.until('the others lead', () => nodes.slice(1).every((node) => node.status.ready()));
   await expectAll(world, nodes[2]!);
 });
 
@@ -97,10 +97,10 @@ test('all nodes may start anew at once, with fewer replicas and in zones of thei
   for (const number of nodes.keys()) world.crash(number);
   for (const number of nodes.keys())
     nodes[number] = await world.start(number, { ...BOTH, replicas: 2, zone: `${number % 2}` });
-  await world.until('they serve', () => nodes.every((node) => node.ready()));
+  await world.until('they serve', () => nodes.every((node) => node.status.ready()));
   await settled(world, nodes, (node) =>
     groupsOf(node).every(({ members }) => {
-      const zones = members.map((id) => node.map()!.nodes.find((known) => known.id === id)?.zone);
+      const zones = members.map((id) => node.status.map()!.nodes.find((known) => known.id === id)?.zone);
       return members.length === 2 && new Set(zones).size === 2;
     }),
   );
@@ -122,7 +122,7 @@ test('another placement gives slots its own way once all nodes are configured al
   await write(world, nodes[0]!);
   await restart(world, nodes, (number) => ({ placement: 'ring', positions: [number] }));
   await settled(world, nodes, (node) => {
-    const { slotOwners, groups } = node.map()!;
+    const { slotOwners, groups } = node.status.map()!;
     const ownerOf = (slot: number) => groups.find(({ id }) => id === slotOwners[slot])?.members[0];
     return ownerOf(0) === 'n1' && ownerOf(1) === 'n2' && ownerOf(2) === 'n3';
   });
@@ -133,7 +133,8 @@ test('a node that shall not store any more gives its data away, and takes it aga
   const world = new NodeWorld('roles', 4);
   const nodes = await world.startAll(BOTH);
   await write(world, nodes[0]!);
-  const holds = (node: Node): boolean => node.map()!.groups.some((group) => votersOf(group).includes('n4'));
+  const holds = (node: Node): boolean =>
+    node.status.map()!.groups.some((group) => votersOf(group).includes('n4'));
   await restart(world, nodes, () => ({ roles: ['coordinator'] }), [3]);
   await settled(world, nodes, (node) => !holds(node));
   await expectAll(world, nodes[3]!);
@@ -148,9 +149,9 @@ test('a spare that is none any more stores data; one that has replaced a node is
   const nodes = await Promise.all(
     [0, 1, 2, 3, 4].map((number) => world.start(number, { ...BOTH, join, spare: number > 2 })),
   );
-  await world.until('they serve', () => nodes.every((node) => node.ready()));
+  await world.until('they serve', () => nodes.every((node) => node.status.ready()));
   await write(world, nodes[0]!);
-  await world.settled(nodes[0]!.replaceNode('n3', 'n4'));
+  await world.settled(nodes[0]!.admin.nodes.replace('n3', 'n4'));
   await world.until('n3 has left', () => world.failures.has(2), 300_000);
   world.crash(2);
   const left = [nodes[0]!, nodes[1]!, nodes[3]!, nodes[4]!];
@@ -176,7 +177,7 @@ test('a ring follows weights, positions and replicas too', async () => {
     ...(number === 1 ? { weight: 3, positions: [5] } : {}),
   }));
   await settled(world, nodes, (node) => {
-    const { slotOwners, groups, arrangement } = node.map()!;
+    const { slotOwners, groups, arrangement } = node.status.map()!;
     return (
       groups.every(({ members }) => members.length === 3) &&
       groups.find(({ id }) => id === slotOwners[5])?.members[0] === 'n2' &&
@@ -193,7 +194,7 @@ test('a bucket that was added to the configuration is not made, and a warning na
   const logger = { ...SILENT_LOGGER, warn: (fields: object) => warnings.push(fields) };
   const join = { join: [] };
   const first = await world.start(0, join);
-  await world.until('it serves', () => first.ready());
+  await world.until('it serves', () => first.status.ready());
   world.crash(0);
   const buckets = [
     DEFAULT_BUCKET,
@@ -201,7 +202,7 @@ test('a bucket that was added to the configuration is not made, and a warning na
     { ...DEFAULT_BUCKET, name: 'orders' },
   ];
   const again = await world.start(0, { ...join, buckets, logger });
-  await world.until('it serves again', () => again.ready());
-  expect(again.bucketByName('orders')).toBeUndefined();
+  await world.until('it serves again', () => again.status.ready());
+  expect(again.data.bucketByName('orders')).toBeUndefined();
   expect(warnings).toEqual([{ buckets: ['orders'] }]);
 });

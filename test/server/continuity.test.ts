@@ -46,7 +46,7 @@ describe('an older copy of one member', () => {
     for (const number of [1, 2]) world.crash(number, 'keep');
     const older = world.image(1);
     const again = await world.start(1, OPTIONS);
-    await world.until('it is back', () => again.ready());
+    await world.until('it is back', () => again.status.ready());
     await write(world, nodes[0]!, 'new');
     world.crash(1, 'keep');
     const newest = world.image(1);
@@ -60,7 +60,7 @@ describe('an older copy of one member', () => {
     await expectLostDisk(world, 1, /^n1 says: this node has started in a newer copy/);
     world.ended(1);
     const third = await world.start(2, OPTIONS);
-    await world.until('two nodes serve', () => third.ready() && nodes[0]!.ready());
+    await world.until('two nodes serve', () => third.status.ready() && nodes[0]!.status.ready());
     expect(await read(world, third)).toBe('new');
   });
 
@@ -70,20 +70,20 @@ describe('an older copy of one member', () => {
     const copy = await world.start(1, OPTIONS);
     const third = await world.start(2, OPTIONS);
     await world.pass(20_000);
-    expect(copy.state()).toEqual({
+    expect(copy.status.state()).toEqual({
       phase: 'starting',
       reason:
         'this data directory is a copy; waiting for n1 to confirm that it is the newest one of this node',
     });
-    expect(third.ready()).toBe(false);
+    expect(third.status.ready()).toBe(false);
     nodes[0] = await world.start(0, OPTIONS);
     await expectLostDisk(world, 1, /^n1 says: /);
     world.ended(1);
-    await world.until('two nodes serve', () => nodes[0]!.ready() && third.ready());
+    await world.until('two nodes serve', () => nodes[0]!.status.ready() && third.status.ready());
     expect(await read(world, third)).toBe('new');
     world.putBack(1, newest, false);
     const original = await world.start(1, OPTIONS);
-    await world.until('the original is back', () => original.ready());
+    await world.until('the original is back', () => original.status.ready());
     expect(await read(world, original)).toBe('new');
   });
 });
@@ -110,7 +110,7 @@ describe('a state from before', () => {
     world.machines[1]!.disk.wipe();
     world.contents[1]!.wipe();
     const renewed = await world.start(1, OPTIONS);
-    await world.until('it is let in again', () => renewed.ready());
+    await world.until('it is let in again', () => renewed.status.ready());
     world.crash(1, 'keep');
     world.putBack(1, before);
     await world.start(1, OPTIONS);
@@ -128,14 +128,14 @@ describe('a copy that is as new as the node was', () => {
     world.putBack(1, world.image(1));
     const moved = await world.start(1, OPTIONS);
     await world.pass(10_000);
-    expect(moved.state().reason).toContain('waiting for n3');
+    expect(moved.status.state().reason).toContain('waiting for n3');
     await world.start(2, OPTIONS);
-    await world.until('the copy serves', () => moved.ready());
+    await world.until('the copy serves', () => moved.status.ready());
     expect(await read(world, moved)).toBe('value');
     world.crash(1, 'keep');
     world.crash(2, 'keep');
     const again = await world.start(1, OPTIONS);
-    await world.until('it needs nobody any more', () => again.ready(), 10_000);
+    await world.until('it needs nobody any more', () => again.status.ready(), 10_000);
   });
 
   test('of all members opens, with one that is lost too', async () => {
@@ -167,7 +167,7 @@ describe('a copy that is as new as the node was', () => {
     world.crash(0, 'keep');
     world.putBack(0, world.image(0));
     const copy = await world.start(0);
-    await world.until('it serves', () => copy.ready(), 1000);
+    await world.until('it serves', () => copy.status.ready(), 1000);
     expect(await read(world, copy)).toBe('value');
   });
 });
@@ -327,7 +327,7 @@ describe('a directory of a version that kept no record of starts', () => {
       makeOld(world, number);
     }
     const nodes = [await world.start(0, OPTIONS), await world.start(1, OPTIONS)];
-    await world.until('two nodes serve', () => nodes.every((node) => node.ready()));
+    await world.until('two nodes serve', () => nodes.every((node) => node.status.ready()));
     const names = world.machines[1]!.disk.image().files.map(({ path }) => path);
     expect(names).toEqual(expect.arrayContaining(['/data/starts.json', '/data/log.end']));
   });

@@ -66,14 +66,16 @@ class Scenario {
 
   #digests(key: string): string[] {
     const slot = slotOf(Buffer.from(key));
-    return this.nodes.map((node) => `${node.digestOfSlot(slot)} ${node.eventualDigestOfSlot(slot)}`);
+    return this.nodes.map(
+      (node) => `${node.status.digestOfSlot(slot)} ${node.status.eventual.digestOfSlot(slot)}`,
+    );
   }
 
   /** Every replica has the same, and every node answers with all that was acknowledged. */
   async compare(): Promise<void> {
     const { world, nodes } = this;
     world.fabric.faults = CALM_NETWORK;
-    await world.until('all serve', () => nodes.every((node) => node.ready()));
+    await world.until('all serve', () => nodes.every((node) => node.status.ready()));
     await world.until('all replicas are equal', () =>
       [...this.#written].every((key) => new Set(this.#digests(key)).size === 1),
     );
@@ -134,7 +136,7 @@ describe('a node that has lost its disk does not help the one that was cut off t
       expect(await world.run(nodes[C]!, ['GET', 'decided 0'], { bucket })).toMatch(/^-/);
       expect(await world.run(nodes[C]!, ['SET', 'decided 0', 'again'], { bucket })).toMatch(/^-/);
     }
-    expect(nodes[B]!.ready()).toBe(false);
+    expect(nodes[B]!.status.ready()).toBe(false);
   }
 
   async function decide(name: string): Promise<Scenario> {
@@ -160,7 +162,7 @@ describe('a node that has lost its disk does not help the one that was cut off t
     const scenario = await decide('the majority first');
     await scenario.restart(B);
     await scenario.world.until('it has heard of its loss', () =>
-      scenario.nodes[B]!.state().reason.includes('lost its data directory'),
+      scenario.nodes[B]!.status.state().reason.includes('lost its data directory'),
     );
     scenario.world.crash(A);
     scenario.world.fabric.healAll();

@@ -47,12 +47,12 @@ class Clients {
   /** Asks one node after the other until there is an answer. */
   async #ask(bucketName: string, [name = '', ...args]: readonly string[]): Promise<unknown> {
     for (;;) {
-      const ready = [...this.#world.nodes.values()].filter((node) => node.ready());
-      const bucket = ready[0]?.bucketByName(bucketName);
+      const ready = [...this.#world.nodes.values()].filter((node) => node.status.ready());
+      const bucket = ready[0]?.data.bucketByName(bucketName);
       if (bucket !== undefined) {
         const node = this.#random.pick(ready);
         const answered = new Promise<Reply>((resolve) => {
-          node.submit({
+          node.data.submit({
             definition: command(name),
             bucket,
             args: args.map((word) => Buffer.from(word)),
@@ -148,7 +148,7 @@ test.each(variants([12, 39, 52, 68, 135], 2))('what another node has is not lost
   const areBack = (): boolean =>
     world.nodes.size === 3 &&
     world.failures.size === 0 &&
-    [...world.nodes.values()].every((node) => node.ready());
+    [...world.nodes.values()].every((node) => node.status.ready());
   await world.until('all are back', areBack);
   isWriting = false;
   await world.settled(writing);

@@ -55,18 +55,18 @@ async function stored(
   // The record written back last is still in memory: so another one is written.
   expect(await world.run(nodes[0]!, ['set', '{damaged}2', 'value'], { bucket })).toBe('+OK');
   await world.pass(writtenBackMs);
-  return { world, nodes, owner: nodes.findIndex((node) => node.locate(slotOf(KEY)).leader === node.id) };
+  return { world, nodes, owner: nodes.findIndex((node) => node.data.locate(slotOf(KEY)).leader === node.id) };
 }
 
 function damage({ world, nodes }: Scene, bucket: string, numbers: readonly number[]): void {
-  const { id } = nodes[0]!.bucketByName(bucket)!;
+  const { id } = nodes[0]!.data.bucketByName(bucket)!;
   for (const number of numbers) world.contents[number]!.damage(String(id), tokenOf(KEY), KEY);
 }
 
 async function restart({ world, nodes }: Scene, number: number): Promise<void> {
   world.crash(number);
   nodes[number] = await world.start(number, OPTIONS);
-  await world.until('the node is back', () => nodes[number]!.ready());
+  await world.until('the node is back', () => nodes[number]!.status.ready());
 }
 
 const COMMANDS: readonly (readonly [bucket: string, words: readonly Word[], answer: unknown])[] = [
@@ -101,7 +101,7 @@ test.each(['memory', 'eventual-memory'])('bucket %s repairs what it cannot load'
   world.crash(owner);
   damage(scene, bucket, [owner]);
   nodes[owner] = await world.start(owner, OPTIONS);
-  await world.until('the node is back', () => nodes[owner]!.ready());
+  await world.until('the node is back', () => nodes[owner]!.status.ready());
   expect(await world.run(nodes[owner], ['get', KEY], { bucket })).toBe('value');
   await world.pass(3000);
   for (const other of [0, 1, 2].filter((number) => number !== owner)) world.crash(other);
@@ -118,13 +118,13 @@ test('an only node takes a damaged record from its log, and warns of the disk', 
     expect(await world.run(node!, ['set', key, 'value'])).toBe('+OK');
     await world.pass(3000);
   }
-  world.contents[0]!.damage(String(node!.bucketByName('default')!.id), tokenOf(KEY), KEY);
+  world.contents[0]!.damage(String(node!.data.bucketByName('default')!.id), tokenOf(KEY), KEY);
   await world.run(node!, ['get', KEY]);
   await world.pass(100);
   expect(await world.run(node!, ['get', KEY])).toBe('value');
   await world.until('the log tells of it', () => repairs.length > 0);
   expect(repairs).toEqual([expect.objectContaining({ records: 1, slots: 0 })]);
-  expect(node!.counters().recordsRepaired).toBe(1);
+  expect(node!.status.counters().recordsRepaired).toBe(1);
 });
 
 test('what was repaired from other nodes is counted, and the log warns of the disk once', async () => {
@@ -136,7 +136,7 @@ test('what was repaired from other nodes is counted, and the log warns of the di
   await world.until('the log tells of it', () => repairs.length > 0);
   await world.pass(20_000);
   expect(repairs).toEqual([expect.objectContaining({ records: 1 })]);
-  expect(nodes[owner]!.counters()).toMatchObject({ recordsRepaired: 1, damagedParts: 0 });
+  expect(nodes[owner]!.status.counters()).toMatchObject({ recordsRepaired: 1, damagedParts: 0 });
 });
 
 test('a record that is damaged on every disk is taken from the log', async () => {

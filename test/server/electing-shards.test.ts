@@ -61,14 +61,14 @@ test('members replace a primary that dies or comes back empty, and lose no ackno
   const world = new NodeWorld('electing', 3);
   const options = fileOf([3]);
   const nodes = await world.startAll(options);
-  expect(nodes[0]!.primaryOf(1)).toBe('shard0');
+  expect(nodes[0]!.admin.failovers.primaryOf(1)).toBe('shard0');
   await write(world, nodes[1]!, 0, 20);
   world.crash(0);
   await write(world, nodes[1]!, 20, 40);
-  const primary = nodes[1]!.primaryOf(1)!;
+  const primary = nodes[1]!.admin.failovers.primaryOf(1)!;
   expect(primary).not.toBe('shard0');
   nodes[0] = await world.start(0, options);
-  await world.until('the former primary follows', () => nodes[0]!.ready());
+  await world.until('the former primary follows', () => nodes[0]!.status.ready());
   await expectAll(world, nodes[0], 40);
 
   const lost = nodes.findIndex(({ id }) => id === primary);
@@ -77,7 +77,9 @@ test('members replace a primary that dies or comes back empty, and lose no ackno
   world.contents[lost]!.putBack(new SimulatedDiskContents());
   const empty = await world.start(lost, options);
   const isMember = (): boolean =>
-    empty.groupStatus()[0]?.local?.voters.includes(`${empty.id}@${empty.self().incarnation}`) === true;
+    empty.status
+      .groupStatus()[0]
+      ?.local?.voters.includes(`${empty.id}@${empty.status.self().incarnation}`) === true;
   await world.until('the empty node is a member again', isMember);
   await write(world, empty, 40, 50);
   await expectAll(world, empty, 50);
@@ -88,7 +90,7 @@ test('a person can still give the place of an elected primary to another node', 
   const world = new NodeWorld('handed over', 3);
   const nodes = await world.startAll(fileOf([3]));
   await write(world, nodes[0]!, 0, 5);
-  expect(await world.settled(nodes[1]!.failover(1, 'shard0-replica2'))).toBe('shard0-replica2');
+  expect(await world.settled(nodes[1]!.admin.failovers.order(1, 'shard0-replica2'))).toBe('shard0-replica2');
   for (const number of [0, 1, 2]) world.crash(number);
   const again = await world.startAll(fileOf([3]));
   await expectAll(world, again[0]!, 5);

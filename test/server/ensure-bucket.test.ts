@@ -24,7 +24,7 @@ test('a policy is the same in any spelling, and each difference is named', async
   const ensure = (policy: BucketOptions) => world.settled(ensureBucket(node!, parseWantedBucket(policy)));
   const votes = { name: 'votes', replication: 'quorum', engine: 'memory', maxMemory: '1mb', r: 1 } as const;
   await ensure(votes);
-  const { epoch } = node!.map()!;
+  const { epoch } = node!.status.map()!;
   await ensure({ ...votes, maxMemory: 1024 * 1024, n: 3, w: 2, readRepair: true, ttl: '0s' });
   await expect(ensure({ ...votes, ttl: '5m', r: 2, durable: true })).rejects.toMatchObject({
     code: 'BUCKET_EXISTS',
@@ -32,5 +32,5 @@ test('a policy is the same in any spelling, and each difference is named', async
       "bucket 'votes' exists with another policy: ttl is 0s, not 5m; r is 1, not 2; durable is false, not true",
   });
   await expect(ensure({ name: 'votes' })).rejects.toThrow('replication is quorum, not raft');
-  expect(node!.map()!.epoch).toBe(epoch);
+  expect(node!.status.map()!.epoch).toBe(epoch);
 });

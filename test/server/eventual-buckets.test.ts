@@ -26,7 +26,7 @@ function send(
   quorum?: QuorumChoice,
 ): unknown[] {
   const replies: unknown[] = [];
-  node.submit({
+  node.data.submit({
     definition: command(String(words[0])),
     bucket,
     args: words.slice(1).map(bytes),
@@ -54,7 +54,7 @@ async function withCoordinator(seed: string, options: StartOptions = {}): Promis
   for (const number of [0, 1, 2])
     nodes.push(await world.start(number, { buckets: BUCKETS, ...options, roles: ['storage'] }));
   const coordinator = await world.start(3, { buckets: BUCKETS, ...options, roles: ['coordinator'] });
-  await world.until('all are ready', () => [...nodes, coordinator].every((node) => node.ready()));
+  await world.until('all are ready', () => [...nodes, coordinator].every((node) => node.status.ready()));
   return [world, nodes, coordinator];
 }
 
@@ -62,7 +62,7 @@ describe('what eventual buckets survive', () => {
   test('is the crash of all nodes right after a bucket was made: each still has what it acknowledged', async () => {
     const world = new NodeWorld('young bucket', 3);
     const [first] = await world.startAll(RARE_CHECKPOINTS);
-    await world.settled(first!.createBucket({ ...EVENTUAL_BUCKET, quorum: { n: 3, r: 1, w: 3 } }));
+    await world.settled(first!.admin.buckets.create({ ...EVENTUAL_BUCKET, quorum: { n: 3, r: 1, w: 3 } }));
     for (const key of keys(20)) expect(await world.run(first!, ['SET', key, key], EVENTUAL)).toBe('+OK');
     for (const number of [0, 1, 2]) world.crash(number);
     const nodes = await world.startAll(RARE_CHECKPOINTS);
@@ -74,15 +74,15 @@ describe('what eventual buckets survive', () => {
     const world = new NodeWorld('young maps', 3);
     const [first] = await world.startAll(RARE_CHECKPOINTS);
     for (const name of ['a', 'b', 'c'])
-      await world.settled(first!.createBucket({ ...EVENTUAL_BUCKET, name }));
-    await world.settled(first!.dropBucket('a'));
-    const before = first!.map();
+      await world.settled(first!.admin.buckets.create({ ...EVENTUAL_BUCKET, name }));
+    await world.settled(first!.admin.buckets.drop('a'));
+    const before = first!.status.map();
     for (const number of [0, 1, 2]) world.crash(number);
     const nodes = await world.startAll(RARE_CHECKPOINTS);
-    for (const node of nodes) expect(node.map()).toEqual(before);
-    const made = await world.settled(nodes[1]!.createBucket({ ...EVENTUAL_BUCKET, name: 'a' }));
+    for (const node of nodes) expect(node.status.map()).toEqual(before);
+    const made = await world.settled(nodes[1]!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'a' }));
     expect(made.id).toBe(before?.nextBucketId);
-    for (const node of nodes) expect(node.map()?.epoch).toBe((before?.epoch ?? 0) + 1);
+    for (const node of nodes) expect(node.status.map()?.epoch).toBe((before?.epoch ?? 0) + 1);
   });
 
   test('are checkpoints that hold them together with linearizable buckets, and the logs behind', async () => {
@@ -108,15 +108,15 @@ describe('what eventual buckets survive', () => {
   test('is a restart with a journal of records whose bucket was dropped', async () => {
     const world = new NodeWorld('dropped', 3);
     const [first] = await world.startAll({ buckets: BUCKETS, ...RARE_CHECKPOINTS });
-    await world.settled(first!.createBucket({ ...EVENTUAL_BUCKET, name: 'gone' }));
+    await world.settled(first!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'gone' }));
     for (const key of keys(5)) {
       expect(await world.run(first!, ['SET', key, 'x'], { bucket: 'gone', quorum: { w: 3 } })).toBe('+OK');
       expect(await world.run(first!, ['SET', key, 'y'], ALL)).toBe('+OK');
     }
-    await world.settled(first!.dropBucket('gone'));
+    await world.settled(first!.admin.buckets.drop('gone'));
     for (const number of [0, 1, 2]) world.crash(number);
     const nodes = await world.startAll({ buckets: BUCKETS, ...RARE_CHECKPOINTS });
-    await world.settled(nodes[0]!.createBucket({ ...EVENTUAL_BUCKET, name: 'gone' }));
+    await world.settled(nodes[0]!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'gone' }));
     for (const key of keys(5)) {
       expect(await world.run(nodes[1]!, ['GET', key], { bucket: 'gone', quorum: { r: 3 } })).toBeNull();
       expect(await world.run(nodes[2]!, ['GET', key], ALL)).toBe('y');
@@ -129,11 +129,13 @@ describe('what eventual buckets survive', () => {
     const [node] = await world.startAll(often);
     const { tables } = world.contents[0]!;
     const quorum = { n: 1, r: 1, w: 1 };
-    const { id } = await world.settled(node!.createBucket({ ...EVENTUAL_BUCKET, name: 'gone', quorum }));
+    const { id } = await world.settled(
+      node!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'gone', quorum }),
+    );
     const table = String(id);
     await world.run(node!, ['SET', 'a', 'x'], { bucket: 'gone' });
     await world.until('it is on disk', () => tables.has(table), 120_000);
-    await world.settled(node!.dropBucket('gone'));
+    await world.settled(node!.admin.buckets.drop('gone'));
     world.crash(0);
     expect(tables.has(table)).toBe(true);
     await world.start(0, often);
@@ -146,24 +148,24 @@ describe('what eventual buckets survive', () => {
     const nodes = await world.startAll({ buckets });
     isolate(world, 0);
     await world.until('it leads nothing any more', () =>
-      nodes[0]!.groupStatus().every(({ local }) => local?.role !== 'leader'),
+      nodes[0]!.status.groupStatus().every(({ local }) => local?.role !== 'leader'),
     );
     expect(await world.run(nodes[0]!, ['SET', 'a', 'x'], ONE)).toBe('+OK');
     await world.settled(nodes[0]!.stop());
     world.crash(0);
     const again = await world.start(0, { buckets });
-    await world.until('it serves', () => again.state().phase === 'serving');
+    await world.until('it serves', () => again.status.state().phase === 'serving');
     expect(await world.run(again, ['GET', 'a'], ONE)).toBe('x');
-    expect(again.eventualStatistics()?.hintBytes).toBeGreaterThan(0);
+    expect(again.status.eventual.statistics()?.hintBytes).toBeGreaterThan(0);
     world.fabric.healAll();
-    await world.until('the hints are handed over', () => again.eventualStatistics()?.hintBytes === 0);
+    await world.until('the hints are handed over', () => again.status.eventual.statistics()?.hintBytes === 0);
     for (const node of [nodes[1]!, nodes[2]!]) expect(await world.run(node, ['GET', 'a'], ONE)).toBe('x');
   });
 
   test('is a peer that crashes and comes back while writes wait for it: each write ends once', async () => {
     const world = new NodeWorld('restart', 3);
     const nodes = await world.startAll({ buckets: BUCKETS });
-    const bucket = nodes[0]!.bucketByName('eventual')!;
+    const bucket = nodes[0]!.data.bucketByName('eventual')!;
     const answers: unknown[][] = [];
     for (let round = 0; round < 6; round++) {
       for (const key of keys(5))
@@ -180,12 +182,12 @@ describe('what eventual buckets survive', () => {
     }
     expect(answers.slice(0, 5).flat()).toEqual(Array(5).fill('+OK'));
     const returned = world.nodes.get(2)!;
-    await world.until('the peer is ready', () => returned.ready());
+    await world.until('the peer is ready', () => returned.status.ready());
     const equal = () =>
       Array.from({ length: 16384 }, (_, slot) => slot).every(
         (slot) =>
-          nodes[0]!.eventualDigestOfSlot(slot) === returned.eventualDigestOfSlot(slot) &&
-          nodes[0]!.eventualDigestOfSlot(slot) === nodes[1]!.eventualDigestOfSlot(slot),
+          nodes[0]!.status.eventual.digestOfSlot(slot) === returned.status.eventual.digestOfSlot(slot) &&
+          nodes[0]!.status.eventual.digestOfSlot(slot) === nodes[1]!.status.eventual.digestOfSlot(slot),
       );
     for (let second = 0; second < 40 && !equal(); second++) await world.pass(1000);
     expect(equal()).toBe(true);
@@ -196,7 +198,7 @@ describe('what eventual buckets survive', () => {
     const nodes = await world.startAll({ buckets: BUCKETS });
     const disk = world.machines[0]!.disk;
     disk.faults = { ...disk.faults, syncFailureRate: 1 };
-    const bucket = nodes[0]!.bucketByName('eventual')!;
+    const bucket = nodes[0]!.data.bucketByName('eventual')!;
     const durable = send(nodes[0]!, bucket, ['SET', 'a', 'x'], { w: 3 });
     await world.until('the node has failed', () => world.failures.has(0));
     await world.until('the write has ended', () => durable.length > 0);
@@ -211,10 +213,10 @@ describe('a map that changes under requests', () => {
   test('drops a bucket: whoever still asks for it is told so', async () => {
     const world = new NodeWorld('asked', 3);
     const nodes = await world.startAll({ buckets: BUCKETS });
-    await world.settled(nodes[0]!.createBucket({ ...EVENTUAL_BUCKET, name: 'gone' }));
-    const gone = nodes[0]!.bucketByName('gone')!;
+    await world.settled(nodes[0]!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'gone' }));
+    const gone = nodes[0]!.data.bucketByName('gone')!;
     expect(await world.run(nodes[0]!, ['SET', 'a', 'x'], { bucket: 'gone' })).toBe('+OK');
-    await world.settled(nodes[0]!.dropBucket('gone'));
+    await world.settled(nodes[0]!.admin.buckets.drop('gone'));
     for (const words of [['SET', 'a', 'x'], ['GET', 'a'], ['DEL', 'a'], ['MGET', 'a', 'b'], ['DBSIZE']])
       expect(send(nodes[0]!, gone, words)).toEqual([expect.stringContaining("bucket 'gone' was dropped")]);
   });
@@ -222,12 +224,12 @@ describe('a map that changes under requests', () => {
   test('drops a bucket that one node has not heard of: what it sends is refused, and not for lack of memory', async () => {
     const world = new NodeWorld('behind', 3);
     const nodes = await world.startAll({ buckets: BUCKETS });
-    await world.settled(nodes[0]!.createBucket({ ...EVENTUAL_BUCKET, name: 'gone' }));
-    const gone = nodes[2]!.bucketByName('gone')!;
+    await world.settled(nodes[0]!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'gone' }));
+    const gone = nodes[2]!.data.bucketByName('gone')!;
     // The third still speaks, and hears nothing.
     for (const from of [0, 1]) world.fabric.block(from, 2);
-    await world.settled(nodes[0]!.dropBucket('gone'));
-    expect(nodes[2]!.bucketByName('gone')).toBeDefined();
+    await world.settled(nodes[0]!.admin.buckets.drop('gone'));
+    expect(nodes[2]!.data.bucketByName('gone')).toBeDefined();
     const replies = send(nodes[2]!, gone, ['SET', 'a', 'x'], { w: 2 });
     await world.pass(50);
     world.fabric.healAll();
@@ -239,9 +241,9 @@ describe('a map that changes under requests', () => {
     const world = new NodeWorld('ahead', 3);
     const nodes = await world.startAll({ buckets: BUCKETS });
     for (const from of [0, 1]) world.fabric.block(from, 2);
-    await world.settled(nodes[0]!.createBucket({ ...EVENTUAL_BUCKET, name: 'young' }));
-    expect(nodes[2]!.bucketByName('young')).toBeUndefined();
-    const replies = send(nodes[0]!, nodes[0]!.bucketByName('young')!, ['SET', 'a', 'x'], { w: 3 });
+    await world.settled(nodes[0]!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'young' }));
+    expect(nodes[2]!.data.bucketByName('young')).toBeUndefined();
+    const replies = send(nodes[0]!, nodes[0]!.data.bucketByName('young')!, ['SET', 'a', 'x'], { w: 3 });
     await world.pass(50);
     expect(replies).toEqual([]);
     const sinceMs = world.scheduler.nowMs;
@@ -254,7 +256,7 @@ describe('a map that changes under requests', () => {
   test('flushes a bucket: writes behind the flush stay, though they come before it is decided', async () => {
     const world = new NodeWorld('flush', 3);
     const nodes = await world.startAll({ buckets: BUCKETS });
-    const bucket = nodes[0]!.bucketByName('eventual')!;
+    const bucket = nodes[0]!.data.bucketByName('eventual')!;
     for (const key of keys(20)) expect(await world.run(nodes[0]!, ['SET', key, 'old'], EVENTUAL)).toBe('+OK');
     const flushed = send(nodes[0]!, bucket, ['FLUSHDB']);
     const written = keys(10).map((key) => send(nodes[0]!, bucket, ['SET', key, 'new']));
@@ -289,10 +291,10 @@ describe('a map that changes under requests', () => {
 describe('a node that holds no keys', () => {
   test('hears from the others that a bucket was dropped, and says so', async () => {
     const [world, nodes, coordinator] = await withCoordinator('stale coordinator');
-    await world.settled(nodes[0]!.createBucket({ ...EVENTUAL_BUCKET, name: 'gone' }));
-    const gone = coordinator.bucketByName('gone')!;
+    await world.settled(nodes[0]!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'gone' }));
+    const gone = coordinator.data.bucketByName('gone')!;
     for (const from of [0, 1, 2]) world.fabric.block(from, 3);
-    await world.settled(nodes[0]!.dropBucket('gone'));
+    await world.settled(nodes[0]!.admin.buckets.drop('gone'));
     const written = send(coordinator, gone, ['SET', 'a', 'x']);
     await world.pass(50);
     expect(written).toEqual([]);

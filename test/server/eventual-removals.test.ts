@@ -56,13 +56,13 @@ async function answersOf(world: NodeWorld, key: string, forMs: number): Promise<
 
 async function startAgain(world: NodeWorld, at: number, options: StartOptions): Promise<Node> {
   const node = await world.start(at, options);
-  await world.until(`node ${at + 1} is ready`, () => node.ready());
+  await world.until(`node ${at + 1} is ready`, () => node.status.ready());
   return node;
 }
 
 function expectEqual(world: NodeWorld): void {
   for (let slot = 0; slot < 16384; slot++) {
-    const digests = new Set([...world.nodes.values()].map((node) => node.eventualDigestOfSlot(slot)));
+    const digests = new Set([...world.nodes.values()].map((node) => node.status.eventual.digestOfSlot(slot)));
     expect([slot, digests.size]).toEqual([slot, 1]);
   }
 }
@@ -122,7 +122,7 @@ describe('a value that was replaced while a replica was away', () => {
     await world.pass(AWAY_MS);
     for (const at of [0, 1]) world.crash(at);
     for (const at of EACH) await world.start(at, IDLE);
-    await world.until('all are ready', () => [...world.nodes.values()].every((node) => node.ready()));
+    await world.until('all are ready', () => [...world.nodes.values()].every((node) => node.status.ready()));
     expect(await answersOf(world, 'token', 2 * MAX_IDLE_MS)).toEqual(new Set([null]));
     expectEqual(world);
   });
@@ -155,7 +155,7 @@ describe('what is in use', () => {
       await useAll();
       await world.pass(500);
     }
-    expect(nodes[2]!.eventualStatistics()!.bounds.removed).toBe(keys.length);
+    expect(nodes[2]!.status.eventual.statistics()!.bounds.removed).toBe(keys.length);
     world.fabric.healAll();
     for (let passedMs = 0; passedMs < AWAY_MS; passedMs += 500) {
       await useAll();

@@ -24,7 +24,7 @@ async function nodesWith(world: NodeWorld, policy: Partial<RetentionPolicy>): Pr
 }
 
 function memoryOf(node: Node): number {
-  return node.eventualStatistics()!.bounds.memoryBytes;
+  return node.status.eventual.statistics()!.bounds.memoryBytes;
 }
 
 /** Carries out commands at once; `watch` sees every moment until all are answered. */
@@ -37,9 +37,9 @@ async function burst(
 ): Promise<unknown[]> {
   const replies = new Map<number, Reply>();
   for (const [position, words] of commands.entries()) {
-    node.submit({
+    node.data.submit({
       definition: command(String(words[0])),
-      bucket: node.bucketByName(NAME)!,
+      bucket: node.data.bucketByName(NAME)!,
       args: words.slice(1).map(bytes),
       completion: { complete: (reply) => replies.set(position, reply) },
       consistency: 'linearizable',
@@ -123,7 +123,7 @@ describe('an eventual bucket with a bound of memory', () => {
       expect(await world.run(nodes[i % 3]!, ['DEL', `k${i}`], { bucket: NAME, quorum: { w: 2 } })).toBe(1);
     await world.pass(100);
     expect(await world.run(nodes[2]!, ['SET', 'more', value], { bucket: NAME })).toBe('+OK');
-    for (const node of nodes) expect(node.eventualStatistics()!.bounds.removed).toBe(0);
+    for (const node of nodes) expect(node.status.eventual.statistics()!.bounds.removed).toBe(0);
   });
 
   test('refuses a value that it can never hold as Redis does, and evicts nothing for it', async () => {
@@ -165,12 +165,12 @@ describe('an eventual bucket with a bound of memory', () => {
       const commands = Array.from({ length: 50 }, (_, i) => ['SET', `k${round * 50 + i}`, value]);
       await burst(world, nodes[0]!, commands, { w: 3 });
     }
-    await world.settled(nodes[1]!.updateBucket(NAME, { maxMemoryBytes: MIB }));
+    await world.settled(nodes[1]!.admin.buckets.update(NAME, { maxMemoryBytes: MIB }));
     expect(await world.run(nodes[0]!, ['SET', 'more', value], { bucket: NAME })).toBe(OOM);
-    await world.settled(nodes[1]!.updateBucket(NAME, { eviction: 'lru' }));
+    await world.settled(nodes[1]!.admin.buckets.update(NAME, { eviction: 'lru' }));
     await world.until('all are below it', () => nodes.every((node) => memoryOf(node) < MIB), 1000);
     expect(await world.run(nodes[0]!, ['SET', 'more', value], { bucket: NAME })).toBe('+OK');
-    await world.settled(nodes[2]!.updateBucket(NAME, { maxIdleMs: 1000 }));
+    await world.settled(nodes[2]!.admin.buckets.update(NAME, { maxIdleMs: 1000 }));
     await world.pass(1200);
     for (const node of nodes) expect(await world.run(node, ['DBSIZE'], { bucket: NAME })).toBe(0);
   });
@@ -198,7 +198,7 @@ describe('an eventual bucket with a bound of idle time', () => {
       expect(await read(world, node, 'k7')).toBe('v');
     }
     // Nothing of it was a matter of repair, and the replicas are equal.
-    for (const node of nodes) expect(node.eventualStatistics()!.repair.keysMended).toBe(0);
+    for (const node of nodes) expect(node.status.eventual.statistics()!.repair.keysMended).toBe(0);
   });
 
   test('loses what comes back with a replica that was away, once more', async () => {
@@ -211,12 +211,12 @@ describe('an eventual bucket with a bound of idle time', () => {
     await world.pass(10_000);
     expect(await world.run(nodes[0]!, ['DBSIZE'], { bucket: NAME })).toBe(0);
     const returned = await world.start(2, { buckets: [DEFAULT_BUCKET, bucketWith({ maxIdleMs: 3000 })] });
-    await world.until('it is ready', () => returned.ready());
+    await world.until('it is ready', () => returned.status.ready());
     expect(await world.run(returned, ['DBSIZE'], { bucket: NAME })).toBe(100);
     const all = [nodes[0]!, nodes[1]!, returned];
     await world.pass(60_000);
     for (const node of all) expect(await world.run(node, ['DBSIZE'], { bucket: NAME })).toBe(0);
     for (let slot = 0; slot < 16384; slot++)
-      for (const node of all) expect(node.eventualDigestOfSlot(slot)).toBe(0);
+      for (const node of all) expect(node.status.eventual.digestOfSlot(slot)).toBe(0);
   });
 });

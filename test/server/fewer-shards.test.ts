@@ -20,17 +20,17 @@ test('a store of two shards becomes one of a single shard while it is written, a
   const world = new NodeWorld('half', 3);
   const both = { shards: shardsOn([0], [1, 2]), buckets: BUCKETS };
   const nodes = [await world.start(0, both), await world.start(1, both), await world.start(2, both)];
-  await world.until('they serve', () => nodes.every((node) => node.ready()));
+  await world.until('they serve', () => nodes.every((node) => node.status.ready()));
   await write(world, nodes[0]!, 0, 20);
   // It hears of all this when it is back.
   world.crash(2);
-  await world.settled(nodes[1]!.reshard(both.shards.slice(0, 1)));
+  await world.settled(nodes[1]!.admin.shards.reshard(both.shards.slice(0, 1)));
   await write(world, nodes[0]!, 20, 40);
   const hasLeft = (number: number): boolean => String(world.failures.get(number)).includes('has left');
   await world.until('the second shard has gone', () => hasLeft(1), 300_000);
   world.ended(1);
   await expectAll(world, nodes[0]!, 40);
-  expect(nodes[0]!.map()!.nodes.map(({ id }) => id)).toEqual(['shard0']);
+  expect(nodes[0]!.status.map()!.nodes.map(({ id }) => id)).toEqual(['shard0']);
   const back = world.start(2, both).catch((error: unknown) => error);
   await world.until('the node that was away has ended', () => hasLeft(2));
   await back;
@@ -39,13 +39,13 @@ test('a store of two shards becomes one of a single shard while it is written, a
   // The old file still holds, and brings nothing back.
   world.crash(0);
   const first = await world.start(0, both);
-  await world.until('it serves', () => first.ready());
-  expect(first.map()!.groups.length).toBe(1);
+  await world.until('it serves', () => first.status.ready());
+  expect(first.status.map()!.groups.length).toBe(1);
   await expectAll(world, first, 40);
 
   // A shard of the same name and address comes later, and begins with nothing.
   const again = { shards: shardsOn([0], [1]), buckets: BUCKETS };
-  await world.settled(first.reshard(again.shards));
+  await world.settled(first.admin.shards.reshard(again.shards));
   const former = world.start(1, again).catch((error: unknown) => error);
   await world.until('it is refused', () => String(world.failures.get(1)).includes('left the store and was'));
   await former;
@@ -54,8 +54,8 @@ test('a store of two shards becomes one of a single shard while it is written, a
   world.contents[1]!.putBack(new SimulatedDiskContents());
   const added = await world.start(1, again);
   await write(world, first, 40, 60);
-  const isAtHome = (node: Node): boolean => node.ready() && node.map()!.moves === undefined;
+  const isAtHome = (node: Node): boolean => node.status.ready() && node.status.map()!.moves === undefined;
   await world.until('all slots are at home', () => isAtHome(first) && isAtHome(added), 300_000);
-  await world.settled(first.clean());
+  await world.settled(first.admin.clean());
   await expectAll(world, added, 60);
 });

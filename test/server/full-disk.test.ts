@@ -13,13 +13,14 @@ async function fill(
   disks: readonly SimulatedDisk[],
 ): Promise<void> {
   for (const disk of disks) disk.roomBytes = LITTLE_BYTES;
-  await world.until('room runs low', () => nodes.every((node) => node.disk().state === 'low'));
+  await world.until('room runs low', () => nodes.every((node) => node.status.disk().state === 'low'));
   await world.pass(1000);
   for (const disk of disks) disk.roomBytes = 0;
-  await world.until('the disks are full', () => nodes.every((node) => node.disk().state === 'full'));
+  await world.until('the disks are full', () => nodes.every((node) => node.status.disk().state === 'full'));
 }
 
-const leads = (node: Node): boolean => node.groupStatus().some(({ local }) => local?.role === 'leader');
+const leads = (node: Node): boolean =>
+  node.status.groupStatus().some(({ local }) => local?.role === 'leader');
 
 describe('a cluster of three', () => {
   test('goes on when one disk is full: others lead its groups until there is room', async () => {
@@ -28,13 +29,13 @@ describe('a cluster of three', () => {
     await world.until('the second leads', () => leads(second!));
     const { disk } = world.machines[1]!;
     await fill(world, [second!], [disk]);
-    await world.until('others lead', () => !leads(second!) && first!.ready() && third!.ready());
+    await world.until('others lead', () => !leads(second!) && first!.status.ready() && third!.status.ready());
     for (const node of [first!, second!, third!])
       for (let key = 0; key < 20; key++)
         expect(await world.run(node, ['SET', `k${key}`, `of ${node.id}`])).toBe('+OK');
     disk.empty();
     await world.until('it leads again', () => leads(second!));
-    expect(second!.disk().state).toBe('ample');
+    expect(second!.status.disk().state).toBe('ample');
     expect(await world.run(second!, ['GET', 'k3'])).toBe('of n3');
   });
 
@@ -54,10 +55,12 @@ describe('a cluster of three', () => {
     expect(await world.run(third!, ['DEL', 'c'])).toBe(1);
     world.crash(0);
     const again = await world.start(0);
-    await world.until('it is ready', () => again.ready());
+    await world.until('it is ready', () => again.status.ready());
     expect(await world.run(again, ['DEL', 'd'])).toBe(1);
     for (const disk of disks) disk.empty();
-    await world.until('there is room', () => [again, second!].every((node) => node.disk().state === 'ample'));
+    await world.until('there is room', () =>
+      [again, second!].every((node) => node.status.disk().state === 'ample'),
+    );
     await world.pass(1000);
     for (const node of [again, second!, third!]) expect(await world.run(node, ['SET', 'b', 'z'])).toBe('+OK');
   });
@@ -65,9 +68,9 @@ describe('a cluster of three', () => {
   test('writes to eventual buckets while w replicas have room, and the others get it later', async () => {
     const world = new NodeWorld('full disk of a replica', 3);
     const [first, second, third] = await world.startAll();
-    await world.settled(first!.createBucket(EVENTUAL_BUCKET));
+    await world.settled(first!.admin.buckets.create(EVENTUAL_BUCKET));
     await world.until('all know the bucket', () =>
-      [second!, third!].every((node) => node.bucketByName('eventual') !== undefined),
+      [second!, third!].every((node) => node.data.bucketByName('eventual') !== undefined),
     );
     const options = { bucket: 'eventual' };
     const { disk } = world.machines[1]!;
@@ -77,7 +80,7 @@ describe('a cluster of three', () => {
     expect(await world.run(third!, ['GET', 'key'], options)).toBe('x');
     expect(await world.run(second!, ['SET', 'key', 'y'], options)).toMatch(/^-MISCONF /);
     disk.empty();
-    await world.until('there is room', () => second!.disk().state === 'ample');
+    await world.until('there is room', () => second!.status.disk().state === 'ample');
     world.crash(0);
     // Only the second and the third are left.
     await world.pass(30_000);

@@ -15,9 +15,11 @@ describe.each(LOGGED)('a %s bucket whose keys live together', (replication) => {
     const world = new NodeWorld(`together ${replication}`, 3);
     const nodes = await world.startAll({});
     const { slot, id } = await world.settled(
-      nodes[1]!.createBucket({ ...DEFAULT_BUCKET, name: 'ledger', replication, keys: 'together' }),
+      nodes[1]!.admin.buckets.create({ ...DEFAULT_BUCKET, name: 'ledger', replication, keys: 'together' }),
     );
-    await world.until('all know it', () => nodes.every((node) => node.bucketByName('ledger') !== undefined));
+    await world.until('all know it', () =>
+      nodes.every((node) => node.data.bucketByName('ledger') !== undefined),
+    );
     const run = (node: number, ...words: Word[]): Promise<unknown> =>
       world.run(nodes[node]!, words.map(String), { bucket: 'ledger' });
     const all = KEYS.flatMap((key, i) => [key, String(i)]);
@@ -37,11 +39,13 @@ describe.each(LOGGED)('a %s bucket whose keys live together', (replication) => {
     );
     expect(await run(1, 'quoin.exec', ...transfer.map((word) => word.toString('latin1')))).toEqual([3, 4, 5]);
 
-    const owner = nodes[0]!.map()!.slotOwners[slot!]!;
+    const owner = nodes[0]!.status.map()!.slotOwners[slot!]!;
     const group = (owner % 3) + 1;
-    await world.settled(nodes[0]!.moveSlots([{ first: slot!, last: slot!, group }]));
+    await world.settled(nodes[0]!.admin.slots.plan([{ first: slot!, last: slot!, group }]));
     await world.until('the slot has moved', () =>
-      nodes.every((node) => node.map()?.slotOwners[slot!] === group && node.map()?.moves === undefined),
+      nodes.every(
+        (node) => node.status.map()?.slotOwners[slot!] === group && node.status.map()?.moves === undefined,
+      ),
     );
     expect(await run(0, 'DBSIZE')).toBe(KEYS.length + 1);
     expect(await run(1, 'MGET', 'key:2', 'key:59', 'renamed', 'copied', 'key:0')).toEqual([
@@ -51,7 +55,7 @@ describe.each(LOGGED)('a %s bucket whose keys live together', (replication) => {
 
     for (const number of nodes.keys()) world.crash(number);
     const again = await world.settled(Promise.all(nodes.map((_, number) => world.start(number, {}))));
-    await world.until('all are ready', () => again.every((node) => node.ready()));
+    await world.until('all are ready', () => again.every((node) => node.status.ready()));
     nodes.splice(0, 3, ...again);
     const found = new Set<unknown>();
     let cursor = '0';

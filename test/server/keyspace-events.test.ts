@@ -26,7 +26,7 @@ class Listener implements Subscriber {
 
   static async at(world: NodeWorld, node: Node, kind: SubscriptionKind, name: string): Promise<Listener> {
     const listener = new Listener();
-    const { events, subscriptions } = node.channels;
+    const { events, subscriptions } = node.data.channels;
     const following = events.follow(kind, [Buffer.from(name)]);
     subscriptions.add(kind, Buffer.from(name), listener);
     if (following !== undefined) await world.settled(following);
@@ -116,14 +116,14 @@ describe('keyspace events', () => {
     const listener = await Listener.at(world, node, 'pattern', '*');
     for (const kinds of ['KEA', 'Kg', 'E$', 'A', 'K']) {
       await redis.client.call('CONFIG', 'SET', 'notify-keyspace-events', kinds);
-      await world.settled(node.channels.chooseEvents(kinds));
+      await world.settled(node.data.channels.chooseEvents(kinds));
       for (const line of COMMANDS) {
         await redis.client.call(...line.split(' '));
         await world.run(node, line.split(' '));
       }
       await redis.client.call('PUBLISH', 'end', kinds);
       await world.pass(100);
-      await world.settled(node.channels.publish(Buffer.from('end'), Buffer.from(kinds)));
+      await world.settled(node.data.channels.publish(Buffer.from('end'), Buffer.from(kinds)));
     }
     const expected: string[] = [];
     while (expected.at(-1) !== 'end K') {
@@ -137,7 +137,7 @@ describe('keyspace events', () => {
   test('reach each subscriber once, at whatever node, also when a leader fails and a node starts again', async () => {
     const world = new NodeWorld('events at all nodes', 3);
     const nodes = await world.startAll();
-    await world.settled(nodes[0]!.channels.chooseEvents('Ex$'));
+    await world.settled(nodes[0]!.data.channels.chooseEvents('Ex$'));
     const listeners: Listener[] = [];
     for (const node of nodes)
       listeners.push(await Listener.at(world, node, 'pattern', '__keyevent@*__:expired'));
@@ -157,8 +157,11 @@ describe('keyspace events', () => {
       expect([...received].sort()).toEqual([...expired, ...expired].sort());
 
     const restarted = await world.start(2);
-    await world.until('it is ready', () => restarted.ready());
-    await world.until('it is told of the choice', () => restarted.channels.events.setting.kinds === '$xE');
+    await world.until('it is ready', () => restarted.status.ready());
+    await world.until(
+      'it is told of the choice',
+      () => restarted.data.channels.events.setting.kinds === '$xE',
+    );
     const later = await Listener.at(world, restarted, 'pattern', '*');
     await world.run(nodes[0]!, ['SET', 'new', 'x']);
     await world.until('it gets events', () => later.received.includes('__keyevent@0__:set new'));
@@ -170,14 +173,14 @@ describe('keyspace events', () => {
     const [first, second] = (await world.startAll()) as [Node, Node];
     const listener = await Listener.at(world, second, 'pattern', '__keyspace@0__:*');
     await world.run(first, ['SET', 'early', 'x']);
-    await world.settled(first.channels.chooseEvents('KA'));
+    await world.settled(first.data.channels.chooseEvents('KA'));
     await world.run(first, ['SET', 'old', 'x']);
     await world.run(first, ['FLUSHDB']);
     await world.run(first, ['SET', 'new', 'x']);
     await world.until('it is told of the new key', () =>
       listener.received.includes('__keyspace@0__:new set'),
     );
-    await world.settled(first.channels.chooseEvents(''));
+    await world.settled(first.data.channels.chooseEvents(''));
     await world.run(first, ['SET', 'late', 'x']);
     await world.pass(100);
     expect(listener.received.filter((message) => /early|late/.test(message))).toEqual([]);
@@ -188,7 +191,7 @@ describe('keyspace events', () => {
     const world = new NodeWorld('events of all buckets', 3);
     const unused = STANDING_BUCKETS.map((bucket) => ({ ...bucket, engine: DEFAULT_BUCKET.engine }));
     const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, ...unused] });
-    await world.settled(nodes[0]!.channels.chooseEvents('EA'));
+    await world.settled(nodes[0]!.data.channels.chooseEvents('EA'));
     const sinceMs = world.scheduler.nowMs;
     const listeners: Listener[] = [];
     for (const node of nodes) listeners.push(await Listener.at(world, node, 'pattern', '__keyevent@*'));
@@ -203,6 +206,6 @@ describe('keyspace events', () => {
   test('are refused where all buckets are eventual', async () => {
     const world = new NodeWorld('no events', 3);
     const [first] = (await world.startAll({ buckets: [{ ...EVENTUAL_BUCKET, name: 'default' }] })) as [Node];
-    await expect(first.channels.chooseEvents('KA')).rejects.toThrow('all its buckets are eventual');
+    await expect(first.data.channels.chooseEvents('KA')).rejects.toThrow('all its buckets are eventual');
   });
 });

@@ -19,7 +19,9 @@ async function startCluster(replication: BucketSpecification['replication'] = 'r
   // Leadership moves to the preferred members first.
   await world.pass(2000);
   const listTerms = (): string =>
-    JSON.stringify(nodes.map((node) => node.groupStatus().map(({ local, leader }) => [local?.term, leader])));
+    JSON.stringify(
+      nodes.map((node) => node.status.groupStatus().map(({ local, leader }) => [local?.term, leader])),
+    );
   onTestFinished(() => void vi.restoreAllMocks());
   return { world, nodes, listTerms };
 }

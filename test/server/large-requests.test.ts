@@ -145,7 +145,7 @@ describe('in a cluster', () => {
       for (const { changes } of watch.take())
         values.push(...changes.map(({ value }) => value.toString()), '');
     };
-    const watch = nodes[2]!.watch(nodes[2]!.bucketByName('default')!, bytes('a'), undefined, () =>
+    const watch = nodes[2]!.data.watch(nodes[2]!.data.bucketByName('default')!, bytes('a'), undefined, () =>
       queueMicrotask(take),
     );
     await world.until('the watch begins', () => values.length > 0);
@@ -170,7 +170,7 @@ describe('in a cluster', () => {
     const world = new NodeWorld('failover', 3);
     const nodes = await world.startAll();
     await world.run(nodes[0]!, ['SET', 'a', '>']);
-    const { leader } = nodes[0]!.locate(slotOf(bytes('a')));
+    const { leader } = nodes[0]!.data.locate(slotOf(bytes('a')));
     const at = nodes.findIndex(({ id }) => id === leader);
     const [first, second] = nodes.filter((_, number) => number !== at);
     const session = { session: '00000000000000aa', sequence: 1, acknowledgedBelow: 1 };

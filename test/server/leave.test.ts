@@ -9,7 +9,7 @@ import { NodeWorld, type StartOptions } from './support-nodes.js';
 const NEVER = new AbortController().signal;
 const KEYS = Array.from({ length: 12 }, (_, index) => `key:${index}`);
 
-const listIds = (node: Node): string[] => node.map()!.nodes.map(({ id }) => id);
+const listIds = (node: Node): string[] => node.status.map()!.nodes.map(({ id }) => id);
 
 /** Starts three nodes with some keys, in a world with a fourth machine. The first two own few slots, and so leave quickly. */
 async function startThree(seed: string, options: StartOptions = {}) {
@@ -18,7 +18,7 @@ async function startThree(seed: string, options: StartOptions = {}) {
   const nodes: Node[] = [];
   for (const [number, weight] of [0.05, 0.05, 1].entries())
     nodes.push(await world.start(number, { ...options, join, weight }));
-  await world.until('all are ready', () => nodes.every((node) => node.ready()));
+  await world.until('all are ready', () => nodes.every((node) => node.status.ready()));
   for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, key]);
   return { world, join, nodes: nodes as [Node, Node, Node] };
 }
@@ -27,7 +27,7 @@ describe('leave', () => {
   test('by the leader and another node at once leaves all keys to the last, which hears only then that it stays', async () => {
     const { world, nodes } = await startThree('all at once');
     const [first, second, last] = nodes;
-    expect(first.groupStatus()[0]).toMatchObject({ group: 0, leader: 'n1' });
+    expect(first.status.groupStatus()[0]).toMatchObject({ group: 0, leader: 'n1' });
     await world.settled(Promise.all([first.leave(NEVER), second.leave(NEVER)]));
     await expect(world.settled(last.leave(NEVER))).rejects.toMatchObject({ code: 'LAST_NODE' });
     expect(listIds(last)).toEqual(['n3']);
@@ -47,7 +47,7 @@ describe('leave', () => {
     const ending = new AbortController();
     const leaving = first.leave(ending.signal).catch((error: unknown) => error);
     await world.pass(3000);
-    expect(first.isLeaving).toBe(false);
+    expect(first.status.lifecycle.isLeaving).toBe(false);
     expect(explainNotLeft(first)).toContain('n3 cannot be reached');
     expect(await world.run(second, ['SET', 'still', 'served'])).toBe('+OK');
     ending.abort(new Error('no time left'));
@@ -65,11 +65,11 @@ describe.each([1, THIS_RELEASE.highestLevel])('at level %d an ephemeral node', (
   test('gives its address to its successor at once, and is removed when it is gone', async () => {
     const { world, join, nodes } = await startThree('ephemeral', { release });
     const [first] = nodes;
-    const { groups } = first.map()!;
+    const { groups } = first.status.map()!;
     for (const random of ['a', 'b']) {
       const id = toEphemeralId('app', random);
       const node = await world.start(3, { id, roles: ['coordinator'], join, release });
-      await world.until('it is ready', () => node.ready(), 4000);
+      await world.until('it is ready', () => node.status.ready(), 4000);
       expect(await world.run(node, ['GET', 'key:1'])).toBe('key:1');
       await world.pass(7000);
       expect(listIds(first)).toEqual(['n1', 'n2', 'n3', id]);
@@ -78,9 +78,9 @@ describe.each([1, THIS_RELEASE.highestLevel])('at level %d an ephemeral node', (
       world.contents[3]!.wipe();
     }
     await world.until('it is removed', () => listIds(first).length === 3);
-    expect(first.map()!.groups).toEqual(groups);
+    expect(first.status.map()!.groups).toEqual(groups);
     expect(world.failures.size).toBe(0);
-    expect(JSON.stringify(first.eventualStatistics())).not.toContain('app~');
+    expect(JSON.stringify(first.status.eventual.statistics())).not.toContain('app~');
   });
 });
 
@@ -90,7 +90,7 @@ describe('an ephemeral node', () => {
   test('that was cut off is removed, and learns it when it is back', async () => {
     const { world, join, nodes } = await startThree('cut off');
     const node = await world.start(3, { id, roles: ['coordinator'], join });
-    await world.until('it is ready', () => node.ready());
+    await world.until('it is ready', () => node.status.ready());
     world.separate([3], [0, 1, 2]);
     await world.until('it is removed', () => listIds(nodes[0]).length === 3);
     world.fabric.healAll();
@@ -101,13 +101,18 @@ describe('an ephemeral node', () => {
   test('is not waited for by copies of the other nodes', async () => {
     const { world, join, nodes } = await startThree('copies');
     const node = await world.start(3, { id, roles: ['coordinator'], join });
-    await world.until('all know it', () => node.ready() && nodes.every((one) => listIds(one).length === 4));
+    await world.until(
+      'all know it',
+      () => node.status.ready() && nodes.every((one) => listIds(one).length === 4),
+    );
     for (const number of [0, 1, 2, 3]) world.crash(number, 'keep');
     const copies: Node[] = [];
     for (const number of [0, 1, 2]) {
       world.putBack(number, world.image(number));
       copies.push(await world.start(number, { join }));
     }
-    await world.until('it is removed', () => copies.every((one) => one.ready() && listIds(one).length === 3));
+    await world.until('it is removed', () =>
+      copies.every((one) => one.status.ready() && listIds(one).length === 3),
+    );
   });
 });

@@ -27,7 +27,10 @@ class Cluster {
 
   /** The levels that the running nodes use, and those in their maps. */
   get levels(): number[] {
-    const all = [...this.world.nodes.values()].flatMap((node) => [node.level.inUse, node.map()?.level ?? 1]);
+    const all = [...this.world.nodes.values()].flatMap((node) => [
+      node.status.level.inUse,
+      node.status.map()?.level ?? 1,
+    ]);
     return [...new Set(all)];
   }
 
@@ -50,7 +53,7 @@ class Cluster {
 
   untilReady(): Promise<void> {
     return this.world.until('all are ready', () =>
-      [...this.world.nodes.values()].every((node) => node.ready()),
+      [...this.world.nodes.values()].every((node) => node.status.ready()),
     );
   }
 
@@ -64,7 +67,7 @@ class Cluster {
   }
 
   raise(number = 0): Promise<unknown> {
-    return this.world.settled(this.node(number).level.raise());
+    return this.world.settled(this.node(number).admin.level.raise());
   }
 
   /** The files of a data directory, with their contents. */
@@ -82,7 +85,7 @@ describe('a managed cluster', () => {
     expect((await new Cluster().form(NEW, OLD, NEW)).levels).toEqual([1]);
     const cluster = await new Cluster().form(NEW, NEWEST, NEW);
     expect(cluster.levels).toEqual([2]);
-    expect(JSON.stringify(cluster.node(0).map()?.nodes)).not.toContain('release');
+    expect(JSON.stringify(cluster.node(0).status.map()?.nodes)).not.toContain('release');
   });
 
   test('keeps its level while a node is older or down, lets nodes go back, and then raises it', async () => {
@@ -115,7 +118,7 @@ describe('a managed cluster', () => {
     await cluster.restart(2, NEW);
     await cluster.world.pass(3000);
     expect(cluster.levels).toEqual([1]);
-    await cluster.world.settled(cluster.node(0).removeNode('n4', true));
+    await cluster.world.settled(cluster.node(0).admin.nodes.remove('n4', true));
     await cluster.untilLevel(2);
   });
 
@@ -198,7 +201,7 @@ describe('a node of another release', () => {
       const { world } = cluster;
       await cluster.restart(2, NEW);
       // The node answers, and is stopped before the decision reaches it.
-      const raised = cluster.node(0).level.raise();
+      const raised = cluster.node(0).admin.level.raise();
       await world.until('the level is decided', () => cluster.levels.includes(2));
       world.crash(2, 'keep');
       await world.settled(raised);
@@ -220,13 +223,13 @@ describe('a node of another release', () => {
     await newer.start(3, OLD);
     expect(await newer.failureOf(3)).toEqual(failure('WRONG_VERSION', CLUSTER_IS_NEWER));
     await newer.world.pass(2000);
-    expect(newer.node(0).map()?.nodes).toHaveLength(3);
+    expect(newer.node(0).status.map()?.nodes).toHaveLength(3);
     const older = await new Cluster({}, 4).form(OLD, OLD, OLD);
     await older.start(3, NEWEST);
     expect((await older.failureOf(3))?.message).toMatch(/^the cluster is at level 1 with Quoin 1.0.0; /);
     await older.restart(3, NEW);
     expect(older.levels).toEqual([1]);
-    expect(older.node(0).map()?.nodes).toHaveLength(4);
+    expect(older.node(0).status.map()?.nodes).toHaveLength(4);
   });
 });
 
@@ -238,7 +241,7 @@ test('a node that meets one of Quoin 0.2 asks for one last full stop, for as lon
     ...{ onFrame: () => {}, onDrain: () => {}, onClose: () => {} },
   });
   await world.pass(100);
-  const { earlierReleases } = cluster.node(0).level;
+  const { earlierReleases } = cluster.node(0).status.level;
   expect(earlierReleases.warnings.join()).toMatch(/Quoin 0\.2 was refused.* Quoin 1\.0\.0: stop all nodes/);
   await world.pass(15_000);
   expect(earlierReleases.warnings).toEqual([]);

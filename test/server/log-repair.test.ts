@@ -48,7 +48,7 @@ describe('a log with damaged records', () => {
     const returned = await world.settled(world.start(2, BUCKETS));
     await world.until(
       'the node is back',
-      () => returned.ready() && returned.eventualStatistics()?.filling === false,
+      () => returned.status.ready() && returned.status.eventual.statistics()?.filling === false,
     );
     expect(segmentsOf(disk)).not.toContain(path);
     await expectAll(world, 40);
@@ -70,7 +70,7 @@ describe('a log with damaged records', () => {
     expect(places).toBeGreaterThan(50);
     const nodes = await world.settled(Promise.all([0, 1, 2].map((number) => world.start(number, BUCKETS))));
     await world.until('all are back', () =>
-      nodes.every((node) => node.ready() && node.eventualStatistics()?.filling === false),
+      nodes.every((node) => node.status.ready() && node.status.eventual.statistics()?.filling === false),
     );
     await expectAll(world, 40);
     expect(world.failures.size).toBe(0);
@@ -89,8 +89,8 @@ test('a node that cannot repair its log while another one is away begins anew, w
   const tail = tailOf(disk, path);
   tamper(disk, path, (bytes) => bytes.fill(0, Math.floor(tail / 2)));
   const returned = await world.settled(world.start(4, options));
-  await world.until('the node is back', () => returned.ready());
-  expect(returned.map()?.nodes.find(({ id }) => id === 'n5')?.forgot).toBe(true);
+  await world.until('the node is back', () => returned.status.ready());
+  expect(returned.status.map()?.nodes.find(({ id }) => id === 'n5')?.forgot).toBe(true);
   for (let i = 0; i < 10; i++) expect(await world.run(returned, ['GET', `k${i}`])).toBe('v');
 });
 
@@ -108,7 +108,7 @@ describe('a small file that is damaged', () => {
       for (const at of [10, 20, 532]) if (at < bytes.length) bytes[at]! ^= 4;
     });
     const returned = await world.settled(world.start(1, options));
-    await world.until('the node is back', () => returned.ready());
+    await world.until('the node is back', () => returned.status.ready());
     await expectAll(world, 5);
     expect(world.failures.size).toBe(0);
   });
@@ -124,7 +124,7 @@ describe('a small file that is damaged', () => {
       for (const at of [10, 20, 532]) if (at < bytes.length) bytes[at]! ^= 4;
     });
     const returned = await world.settled(world.start(0, options));
-    await world.until('the node is back', () => returned.ready());
+    await world.until('the node is back', () => returned.status.ready());
     expect(await world.run(returned, ['GET', 'k'])).toBe('v');
   });
 });
@@ -146,7 +146,7 @@ test('a log is repaired from a log replica, and that one from the data nodes', a
   const untilAllServe = (): Promise<void> =>
     world.until(
       'all serve',
-      () => world.nodes.size === 3 && [...world.nodes.values()].every((node) => node.ready()),
+      () => world.nodes.size === 3 && [...world.nodes.values()].every((node) => node.status.ready()),
     );
   const put = async (key: string): Promise<void> =>
     expect(await world.run(world.nodes.get(0)!, ['SET', key, 'value'])).toBe('+OK');

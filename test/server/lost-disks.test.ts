@@ -12,7 +12,7 @@ const BUCKETS: readonly BucketSpecification[] = [
 
 /** Does every log have all nodes as voters, and no former ones, as far as this node knows? */
 function isSettled(node: Node): boolean {
-  const logs = node.groupStatus().flatMap((status) => [status, ...(status.furtherLogs ?? [])]);
+  const logs = node.status.groupStatus().flatMap((status) => [status, ...(status.furtherLogs ?? [])]);
   const isFull = logs.every(
     ({ leader, local }) =>
       leader !== undefined && local?.voters.length === 3 && local.voters.includes(local.member),

@@ -14,13 +14,13 @@ const KEY = 'n';
 
 /** Returns whether the node is ready, and all its logs have the expected number of voters, including this node. */
 function isSettled(node: Node): boolean {
-  const areLogsSettled = node.groupStatus().every(({ members, furtherLogs = [], ...first }) => {
+  const areLogsSettled = node.status.groupStatus().every(({ members, furtherLogs = [], ...first }) => {
     if (!members.includes(node.id)) return true;
     return [first, ...furtherLogs].every(
       ({ local }) => local?.voters.length === members.length && local.voters.includes(local.member),
     );
   });
-  return node.ready() && areLogsSettled;
+  return node.status.ready() && areLogsSettled;
 }
 
 function hasNoteWithoutState({ notes }: SimulatedDiskContents): boolean {
@@ -75,8 +75,8 @@ class Cluster {
     await this.start(...world.machines.keys());
     await this.settle();
     await this.increment(this.nodes[0]!);
-    const { group } = this.nodes[0]!.locate(slotOf(bytes(KEY)));
-    const { members } = this.nodes[0]!.map()!.groups.find(({ id }) => id === group)!;
+    const { group } = this.nodes[0]!.data.locate(slotOf(bytes(KEY)));
+    const { members } = this.nodes[0]!.status.map()!.groups.find(({ id }) => id === group)!;
     const numbers = members.map((member) => this.nodes.findIndex(({ id }) => id === member));
     for (const number of numbers.slice(1)) {
       const contents = world.contents[number]!;
@@ -128,8 +128,8 @@ test('a primary that has the only state keeps it, although it is ahead and retur
   const { world } = cluster;
   const [founder, ...replaced] = await cluster.formAndReplace();
   const primary = cluster.nodes[founder]!;
-  const { group } = primary.locate(slotOf(bytes(KEY)));
-  await world.settled(primary.failover(group, primary.id));
+  const { group } = primary.data.locate(slotOf(bytes(KEY)));
+  await world.settled(primary.admin.failovers.order(group, primary.id));
   // The logs still have the entries that admitted the two members, so they know who votes without asking the primary.
   for (const number of replaced) world.crash(number, 'keep');
   world.submit(primary, ['SET', `{${KEY}}unreplicated`, 'x']);

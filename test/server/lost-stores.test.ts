@@ -20,13 +20,17 @@ test('a node gets the state of the cluster map back although the map does not ch
   const world = new NodeWorld('idle map', 3);
   const options = { checkpointIntervalMs: 200 };
   const [node] = await world.startAll(options);
-  await world.settled(node!.createBucket({ ...DEFAULT_BUCKET, name: 'other' }));
+  await world.settled(node!.admin.buckets.create({ ...DEFAULT_BUCKET, name: 'other' }));
   await world.pass(1000);
   world.crash(2, 'keep');
   world.contents[2]!.wipe();
   const restarted = await world.start(2, options);
-  await world.until('it votes again', () => restarted.groupStatus()[0]?.local?.voters.length === 3, 10_000);
-  await world.until('it is ready', () => restarted.ready(), 10_000);
+  await world.until(
+    'it votes again',
+    () => restarted.status.groupStatus()[0]?.local?.voters.length === 3,
+    10_000,
+  );
+  await world.until('it is ready', () => restarted.status.ready(), 10_000);
 });
 
 test.each(['raft', 'mencius'] as const)(
@@ -47,7 +51,7 @@ test.each(['raft', 'mencius'] as const)(
     for (let i = 1; i <= WRITES; i++)
       for (const bucket of names) expect(await world.run(node!, ['INCR', KEY], { bucket })).toBe(i);
     const slot = slotOf(bytes(KEY));
-    const { group } = node!.locate(slot);
+    const { group } = node!.data.locate(slot);
     await world.until('all states reflect the writes durably', () =>
       LOG_PROTOCOLS.every((protocol) => {
         const name = groupNoteName(logNumberOf(protocol, group));
@@ -65,7 +69,7 @@ test.each(['raft', 'mencius'] as const)(
         expect(await world.run(restarted, ['INCR', KEY], { bucket })).toBe(WRITES + i + 1);
     await world.until(
       'all have their states',
-      () => new Set(nodes.map((restarted) => restarted.digestOfSlot(slot))).size === 1,
+      () => new Set(nodes.map((restarted) => restarted.status.digestOfSlot(slot))).size === 1,
     );
     world.crash(0);
     for (const bucket of names)

@@ -12,8 +12,10 @@ const BUCKET = { ...DEFAULT_BUCKET, name: 'archive', engine: 'rocksdb' as const 
 test('a bucket that asks for it is not created, and the node goes on', async () => {
   const world = new NodeWorld('missing engine', 1);
   const [node] = await world.startAll({ checkEngine });
-  await expect(world.settled(node!.createBucket(BUCKET))).rejects.toMatchObject({ code: 'PACKAGE_MISSING' });
-  expect(node!.bucketByName('archive')).toBeUndefined();
+  await expect(world.settled(node!.admin.buckets.create(BUCKET))).rejects.toMatchObject({
+    code: 'PACKAGE_MISSING',
+  });
+  expect(node!.data.bucketByName('archive')).toBeUndefined();
   expect(await world.run(node!, ['set', 'a', '1'])).toBe('+OK');
 });
 

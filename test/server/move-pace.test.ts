@@ -11,7 +11,7 @@ const KEYS = Array.from({ length: 2000 }, (_, i) => `key:${i}`).filter(
 );
 
 const movedSlots = (node: Node): number =>
-  node
+  node.status
     .map()!
     .slotOwners.reduce((count, owner, slot) => count + (slot <= LAST_SLOT && owner === 2 ? 1 : 0), 0);
 
@@ -19,9 +19,9 @@ test('a pause holds slots where they are, also when all nodes have started again
   const world = new NodeWorld('paused moves', 3);
   let nodes = await world.startAll();
   for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, 'x']);
-  await world.settled(nodes[1]!.moveSlots([{ first: 0, last: LAST_SLOT, group: 2 }]));
+  await world.settled(nodes[1]!.admin.slots.plan([{ first: 0, last: LAST_SLOT, group: 2 }]));
   await world.until('some have moved', () => movedSlots(nodes[0]!) > 0);
-  await world.settled(nodes[2]!.pauseMoves(true));
+  await world.settled(nodes[2]!.admin.slots.pause(true));
   // The moving slots have arrived: all keys answer.
   for (const key of KEYS) expect(await world.run(nodes[0]!, ['GET', key])).toBe('x');
   await world.pass(2000);
@@ -32,8 +32,8 @@ test('a pause holds slots where they are, also when all nodes have started again
   nodes = await world.startAll();
   await world.pass(5000);
   expect(movedSlots(nodes[0]!)).toBe(moved);
-  await world.settled(nodes[0]!.pauseMoves(false));
-  await world.until('all have moved', () => nodes[0]!.map()!.moves === undefined);
+  await world.settled(nodes[0]!.admin.slots.pause(false));
+  await world.until('all have moved', () => nodes[0]!.status.map()!.moves === undefined);
   expect(movedSlots(nodes[0]!)).toBe(LAST_SLOT + 1);
   for (const key of KEYS) expect(await world.run(nodes[2]!, ['GET', key])).toBe('x');
 });
@@ -46,8 +46,8 @@ test('a node gives away no more bytes a second than it may', async () => {
   const nodes = await world.startAll({ moveBytesPerSecond: bytesPerSecond, replicas: 1 });
   for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, 'x'.repeat(valueBytes)]);
   const startMs = world.scheduler.nowMs;
-  await world.settled(nodes[0]!.moveSlots([{ first: 0, last: LAST_SLOT, group: 2 }]));
-  await world.until('all have moved', () => nodes[0]!.map()!.moves === undefined);
+  await world.settled(nodes[0]!.admin.slots.plan([{ first: 0, last: LAST_SLOT, group: 2 }]));
+  await world.until('all have moved', () => nodes[0]!.status.map()!.moves === undefined);
   const seconds = (world.scheduler.nowMs - startMs) / 1000;
   const totalBytes = KEYS.length * valueBytes;
   // The last portion may go at once, as may what nothing was given for before.

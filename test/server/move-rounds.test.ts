@@ -17,17 +17,17 @@ test('the replicas of eventual buckets have changed for many slots before the la
   const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
   const [node] = nodes;
   for (const key of KEYS) await world.run(node!, ['SET', key, 'x'], { bucket: 'eventual' });
-  expect(node!.map()!.groups[1]!.members).not.toEqual(node!.map()!.groups[3]!.members);
-  await world.settled(node!.moveSlots([{ first: 0, last: LAST_SLOT, group: 3 }]));
+  expect(node!.status.map()!.groups[1]!.members).not.toEqual(node!.status.map()!.groups[3]!.members);
+  await world.settled(node!.admin.slots.plan([{ first: 0, last: LAST_SLOT, group: 3 }]));
   let mostChanging = 0;
   const changing = (): number => {
-    const ranges = node!.map()!.replicas?.slots.flatMap((slots) => slots.ranges) ?? [];
+    const ranges = node!.status.map()!.replicas?.slots.flatMap((slots) => slots.ranges) ?? [];
     const count = ranges.reduce((sum, [first, last]) => sum + last - first + 1, 0);
     mostChanging = Math.max(mostChanging, count);
     return count;
   };
   await world.until('replicas change', () => changing() > 0);
-  await world.until('all slots are there', () => changing() === 0 && node!.map()!.moves === undefined);
+  await world.until('all slots are there', () => changing() === 0 && node!.status.map()!.moves === undefined);
   // Fewer than have moved.
   expect(mostChanging).toBeLessThan(LIMITS.maxChangingSlots + 2 * LIMITS.maxMovingSlots);
   for (const key of KEYS) expect(await world.run(nodes[3]!, ['GET', key], { bucket: 'eventual' })).toBe('x');

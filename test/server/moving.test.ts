@@ -5,7 +5,7 @@ import { NodeWorld, type StartOptions } from './support-nodes.js';
 const NEW_PORTS = { resp: 7101, http: 8101, grpc: 9101 };
 
 function addressesIn(node: Node): string[] {
-  return (node.map()?.nodes ?? []).map(({ resp, http, grpc }) => `${resp} ${http} ${grpc}`);
+  return (node.status.map()?.nodes ?? []).map(({ resp, http, grpc }) => `${resp} ${http} ${grpc}`);
 }
 
 /** The process of a node ends, and another one starts with its disk at other ports. */
@@ -30,7 +30,10 @@ describe('a node that returns at other addresses', () => {
     );
     // Now it is needed for a majority.
     world.crash(0);
-    await world.until('the two others lead everything', () => moved.ready() && nodes[2]!.ready());
+    await world.until(
+      'the two others lead everything',
+      () => moved.status.ready() && nodes[2]!.status.ready(),
+    );
     expect(await world.run(moved, ['GET', 'greeting'])).toBe('hello');
     expect(await world.run(nodes[2]!, ['SET', 'greeting', 'again'])).toBe('+OK');
   });
@@ -43,7 +46,7 @@ describe('a node that returns at other addresses', () => {
     const join = nodes.map((_, number) => `node-${number}:9101`);
     const started = nodes.map((_, number) => world.start(number, { ports: NEW_PORTS, join }));
     const moved = await world.settled(Promise.all(started));
-    await world.until('all are ready', () => moved.every((node) => node.ready()));
+    await world.until('all are ready', () => moved.every((node) => node.status.ready()));
     expect(await world.run(moved[2]!, ['GET', 'greeting'])).toBe('hello');
     await world.until('all maps have the new addresses', () =>
       moved.every((node) => addressesIn(node).every((addresses) => addresses.includes(':9101'))),
@@ -60,8 +63,8 @@ describe('a node that returns at other addresses', () => {
       ports: NEW_PORTS,
       join: ['node-0:9001', 'node-1:9101', 'node-2:9001'],
     });
-    await world.until('it serves', () => moved.ready());
-    await world.until('the others reach it', () => nodes[0]!.peerConnected('n2'));
+    await world.until('it serves', () => moved.status.ready());
+    await world.until('the others reach it', () => nodes[0]!.status.peerConnected('n2'));
     expect(addressesIn(nodes[0]!)[1]).toBe('node-1:7101 node-1:8101 node-1:9101');
   });
 
@@ -74,11 +77,11 @@ describe('a node that returns at other addresses', () => {
     world.machines[2]!.disk.wipe();
     world.contents[2]!.wipe();
     const waiting = await world.start(2);
-    await world.until('it says what it waits for', () => /lost its data/.test(waiting.state().reason));
+    await world.until('it says what it waits for', () => /lost its data/.test(waiting.status.state().reason));
     const join = ['node-0:9101', 'node-1:9101', 'node-2:9001'];
     await restart(world, 0, { ports: NEW_PORTS, join });
     await world.settled(world.start(1, { ports: NEW_PORTS, join }));
-    await world.until('it is let in', () => waiting.ready());
+    await world.until('it is let in', () => waiting.status.ready());
     expect(await world.run(waiting, ['GET', 'greeting'])).toBe('hello');
   });
 });

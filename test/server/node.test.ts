@@ -11,18 +11,18 @@ describe('a cluster', () => {
     const first = await world.start(0);
     const second = await world.start(1);
     await world.pass(3000);
-    expect(first.state()).toEqual({
+    expect(first.status.state()).toEqual({
       phase: 'starting',
       reason:
         'waiting for node-2:9001 (nothing listens there); a majority is here, and begins without the others soon',
     });
-    expect(first.map()).toBeUndefined();
+    expect(first.status.map()).toBeUndefined();
     // The cluster may have users that this node has lost with its data directory.
-    expect(first.users()).toBe('unknown');
+    expect(first.status.users()).toBe('unknown');
     const third = await world.start(2);
     const nodes = [first, second, third];
-    await world.until('all are ready', () => nodes.every((node) => node.ready()));
-    expect(new Set(nodes.map((node) => node.map()?.clusterId)).size).toBe(1);
+    await world.until('all are ready', () => nodes.every((node) => node.status.ready()));
+    expect(new Set(nodes.map((node) => node.status.map()?.clusterId)).size).toBe(1);
     for (const node of nodes) {
       expect(await world.run(node, ['SET', node.id, 'x'])).toBe('+OK');
       expect(await world.run(first, ['GET', node.id])).toBe('x');
@@ -59,7 +59,7 @@ describe('a cluster', () => {
     const [error] = world.failures.values();
     expect(error).toEqual(failure('WRONG_CLUSTER'));
     expect(error?.message).toMatch(/replicas/);
-    for (const node of world.nodes.values()) expect(node.map()).toBeUndefined();
+    for (const node of world.nodes.values()) expect(node.status.map()).toBeUndefined();
   });
 
   test('goes on after all its nodes have crashed at once', async () => {
@@ -95,16 +95,18 @@ describe('a cluster', () => {
     world.machines[2]!.disk.wipe();
     world.contents[2]!.wipe();
     const returned = await world.start(2);
-    await world.until('it says what it waits for', () => /lost its data/.test(returned.state().reason));
-    expect(returned.users()).toBe('unknown');
+    await world.until('it says what it waits for', () =>
+      /lost its data/.test(returned.status.state().reason),
+    );
+    expect(returned.status.users()).toBe('unknown');
     await world.until(
       'it knows all leaders',
       () =>
-        returned.state().phase === 'serving' &&
-        !returned.obstacles().some(({ isLeaderless }) => isLeaderless),
+        returned.status.state().phase === 'serving' &&
+        !returned.status.lifecycle.obstacles().some(({ isLeaderless }) => isLeaderless),
     );
-    expect(returned.ready()).toBe(false);
-    expect(returned.groupStatus().map(({ local }) => local)).toEqual([
+    expect(returned.status.ready()).toBe(false);
+    expect(returned.status.groupStatus().map(({ local }) => local)).toEqual([
       undefined,
       undefined,
       undefined,
@@ -112,13 +114,13 @@ describe('a cluster', () => {
     ]);
     expect(world.failures.size).toBe(0);
     // Until it is filled others answer in its place.
-    expect(returned.eventualStatistics()?.filling).toBe(true);
+    expect(returned.status.eventual.statistics()?.filling).toBe(true);
     expect(await world.run(returned, ['DBSIZE'], { bucket: 'eventual' })).toBe(keys.length);
     expect(await world.run(first!, ['GET', 'k0'], { bucket: 'eventual', quorum: { r: 3 } })).toMatch(
       /^-CLUSTERDOWN/,
     );
-    expect(returned.ready()).toBe(false);
-    await world.until('it is filled', () => returned.eventualStatistics()?.filling === false);
+    expect(returned.status.ready()).toBe(false);
+    await world.until('it is filled', () => returned.status.eventual.statistics()?.filling === false);
     expect(await world.run(first!, ['GET', 'k0'], { bucket: 'eventual', quorum: { r: 3 } })).toBe('eventual');
     for (const key of keys) expect(await world.run(returned, ['GET', key])).toBe('linearizable');
     const here = { bucket: 'eventual', quorum: { r: 1 } };
@@ -131,51 +133,59 @@ describe('a cluster', () => {
       expect(value).toBe('eventual');
     }
     // It has been filled once, and is a member of every group from then on.
-    await world.until('it is ready', () => returned.ready());
+    await world.until('it is ready', () => returned.status.ready());
     world.crash(2);
     const again = await world.start(2);
-    await world.until('it is ready again', () => again.ready());
-    expect(again.eventualStatistics()?.filling).toBe(false);
-    expect(again.groupStatus().every(({ local }) => local !== undefined)).toBe(true);
+    await world.until('it is ready again', () => again.status.ready());
+    expect(again.status.eventual.statistics()?.filling).toBe(false);
+    expect(again.status.groupStatus().every(({ local }) => local !== undefined)).toBe(true);
     for (const key of keys) expect(await world.run(again, ['GET', key], here)).toBe('eventual');
   });
 
   test('does not take a second process for a node that lives', async () => {
     const world = new NodeWorld('twin', 3);
     const [first] = await world.startAll();
-    const incarnation = first!.map()?.nodes[1]?.incarnation;
+    const incarnation = first!.status.map()?.nodes[1]?.incarnation;
     // The same id and address list, a data directory of its own.
     world.machines[2]!.disk.wipe();
     world.contents[2]!.wipe();
     world.crash(2);
     await world.start(2, { id: 'n2' });
     await world.pass(10_000);
-    expect(first!.map()?.nodes[1]?.incarnation).toBe(incarnation);
+    expect(first!.status.map()?.nodes[1]?.incarnation).toBe(incarnation);
   });
 
   test('shows a new bucket at every node before its creation is confirmed, and none that was dropped', async () => {
     const world = new NodeWorld('bucket', 3);
     const nodes = await world.startAll();
     const bucket = await world.settled(
-      nodes[1]!.createBucket({ name: 'sessions', replication: 'raft', engine: 'memory', ttlMs: 0 }),
+      nodes[1]!.admin.buckets.create({ name: 'sessions', replication: 'raft', engine: 'memory', ttlMs: 0 }),
     );
-    for (const node of nodes) expect(node.bucketByName('sessions')).toEqual(bucket);
+    for (const node of nodes) expect(node.data.bucketByName('sessions')).toEqual(bucket);
     expect(await world.run(nodes[2]!, ['SET', 'a', 'x'], { bucket: 'sessions' })).toBe('+OK');
     expect(await world.run(nodes[0]!, ['GET', 'a'], { bucket: 'sessions' })).toBe('x');
-    await world.settled(nodes[2]!.dropBucket('sessions'));
-    for (const node of nodes) expect(node.bucketByName('sessions')).toBeUndefined();
-    await expect(world.settled(nodes[0]!.dropBucket('sessions'))).rejects.toEqual(failure('UNKNOWN_BUCKET'));
+    await world.settled(nodes[2]!.admin.buckets.drop('sessions'));
+    for (const node of nodes) expect(node.data.bucketByName('sessions')).toBeUndefined();
+    await expect(world.settled(nodes[0]!.admin.buckets.drop('sessions'))).rejects.toEqual(
+      failure('UNKNOWN_BUCKET'),
+    );
   });
 
   test('decides a change once, however often it is repeated on a slow network', async () => {
     const world = new NodeWorld('slow decisions', 3);
     const nodes = await world.startAll();
     await world.pass(1000);
-    const lastIndex = (): number => Math.max(...nodes.map((node) => node.groupStatus()[0]!.local!.lastIndex));
+    const lastIndex = (): number =>
+      Math.max(...nodes.map((node) => node.status.groupStatus()[0]!.local!.lastIndex));
     const before = lastIndex();
     world.fabric.faults = { ...CALM_NETWORK, minimumLatencyMs: 100 };
     const asked = nodes.map((node, number) =>
-      node.createBucket({ name: `bucket-${number}`, replication: 'raft', engine: 'memory', ttlMs: 0 }),
+      node.admin.buckets.create({
+        name: `bucket-${number}`,
+        replication: 'raft',
+        engine: 'memory',
+        ttlMs: 0,
+      }),
     );
     await world.settled(Promise.all(asked));
     expect(lastIndex() - before).toBe(nodes.length);
@@ -186,10 +196,10 @@ describe('a cluster', () => {
     const nodes = await world.startAll();
     world.crash(2);
     await world.settled(
-      nodes[0]!.createBucket({ name: 'late', replication: 'raft', engine: 'memory', ttlMs: 0 }),
+      nodes[0]!.admin.buckets.create({ name: 'late', replication: 'raft', engine: 'memory', ttlMs: 0 }),
     );
     const back = await world.start(2);
-    await world.until('it knows', () => back.bucketByName('late') !== undefined && back.ready());
+    await world.until('it knows', () => back.data.bucketByName('late') !== undefined && back.status.ready());
     expect(await world.run(back, ['SET', 'a', 'x'], { bucket: 'late' })).toBe('+OK');
   });
 });
@@ -205,10 +215,10 @@ describe('a node', () => {
       for (let i = 0; i < 10; i++) expect(await world.run(node!, ['SET', `k${i}`, i])).toBe('+OK');
       await world.pass(600);
       await world.settled(node!.stop());
-      expect(node!.state().phase).toBe('stopping');
+      expect(node!.status.state().phase).toBe('stopping');
       world.ended(0);
       const again = await world.start(0);
-      await world.until('it is ready', () => again.ready());
+      await world.until('it is ready', () => again.status.ready());
       expect(await world.run(again, ['GET', 'k7'])).toBe('7');
     } finally {
       restore();
@@ -227,13 +237,13 @@ describe('a node', () => {
   test('takes nothing any more once it stops, and hands its leadership over first', async () => {
     const world = new NodeWorld('hand-over', 3);
     const nodes = await world.startAll();
-    await world.until('the first leads its group', () => nodes[0]!.locate(0).leader === 'n1');
+    await world.until('the first leads its group', () => nodes[0]!.data.locate(0).leader === 'n1');
     const stopped = nodes[0]!.stop();
     expect(await world.run(nodes[0]!, ['SET', 'a', 'x'])).toMatch(/^-TRYAGAIN/);
     await world.settled(stopped);
-    expect(nodes[1]!.locate(0).leader).not.toBe('n1');
+    expect(nodes[1]!.data.locate(0).leader).not.toBe('n1');
     await expect(
-      nodes[0]!.createBucket({ name: 'x', replication: 'raft', engine: 'memory', ttlMs: 0 }),
+      nodes[0]!.admin.buckets.create({ name: 'x', replication: 'raft', engine: 'memory', ttlMs: 0 }),
     ).rejects.toThrow();
   });
 
@@ -253,20 +263,20 @@ describe('a node', () => {
     const nodes = await world.startAll();
     for (let i = 0; i < 12; i++) await world.run(nodes[0]!, ['SET', `k${i}`, i]);
     await world.run(nodes[0]!, ['GET', 'k1']);
-    const counters = nodes[0]!.counters();
+    const counters = nodes[0]!.status.counters();
     expect(counters).toMatchObject({ commandsProcessed: 13, writes: 12, reads: 1 });
     expect(counters.commandsForwarded).toBeGreaterThan(0);
-    expect(nodes.reduce((sum, node) => sum + node.counters().elections, 0)).toBeGreaterThan(3);
+    expect(nodes.reduce((sum, node) => sum + node.status.counters().elections, 0)).toBeGreaterThan(3);
   });
 
   test('confirms replicas that have what it has written', async () => {
     const world = new NodeWorld('wait', 3);
     const nodes = await world.startAll();
-    await world.until('the first leads its group', () => nodes[0]!.locate(0).leader === 'n1');
+    await world.until('the first leads its group', () => nodes[0]!.data.locate(0).leader === 'n1');
     await world.run(nodes[0]!, ['SET', 'a', 'x']);
-    expect(await world.settled(nodes[0]!.waitForReplicas(0, 2, 5000))).toBe(2);
+    expect(await world.settled(nodes[0]!.data.waitForReplicas(0, 2, 5000))).toBe(2);
     world.crash(2);
     await world.pass(2000);
-    expect(await world.settled(nodes[0]!.waitForReplicas(0, 1, 100))).toBeGreaterThanOrEqual(1);
+    expect(await world.settled(nodes[0]!.data.waitForReplicas(0, 1, 100))).toBeGreaterThanOrEqual(1);
   });
 });

@@ -31,7 +31,7 @@ async function expectEqualReplicas(world: NodeWorld): Promise<void> {
   const differing = (): number | undefined => {
     const nodes = [...world.nodes.values()];
     for (let slot = 0; slot < SLOT_COUNT; slot++)
-      if (new Set(nodes.map((node) => node.digestOfSlot(slot))).size > 1) return slot;
+      if (new Set(nodes.map((node) => node.status.digestOfSlot(slot))).size > 1) return slot;
     return undefined;
   };
   for (let tries = 0; tries < 50 && differing() !== undefined; tries++) await world.pass(200);
@@ -48,7 +48,7 @@ describe.each(['interval', 'never'] as const)('with storage.sync: %s', (sync) =>
     for (const number of [0, 1, 2]) {
       world.crash(number, 'lose');
       const again = await world.start(number, options);
-      await world.until('it is back', () => again.ready());
+      await world.until('it is back', () => again.status.ready());
       expect(await world.run(again, ['SET', 'after', String(number)])).toBe('+OK');
     }
     expect(world.failures.size).toBe(0);
@@ -75,7 +75,7 @@ describe.each(['interval', 'never'] as const)('with storage.sync: %s', (sync) =>
     expect(await world.run(nodes[0]!, ['SET', 'key', 'value'])).toBe('+OK');
     for (const number of [0, 1, 2]) world.crash(number, 'keep');
     const two = [await world.start(0, options), await world.start(2, options)];
-    await world.until('two serve', () => two.every((node) => node.ready()), 10_000);
+    await world.until('two serve', () => two.every((node) => node.status.ready()), 10_000);
     expect(await world.run(two[0]!, ['GET', 'key'])).toBe('value');
   });
 });
@@ -83,16 +83,20 @@ describe.each(['interval', 'never'] as const)('with storage.sync: %s', (sync) =>
 test('a node that has lost power does not help to elect one that was cut off', async () => {
   const { world, nodes } = await worldOf('cut off');
   cutOff(world, 2);
-  await world.until('the others lead without it', () => nodes.slice(0, 2).every((node) => node.ready()));
+  await world.until('the others lead without it', () =>
+    nodes.slice(0, 2).every((node) => node.status.ready()),
+  );
   expect(await world.run(nodes[0]!, ['SET', 'key', 'acknowledged'])).toBe('+OK');
   world.crash(1, 'lose');
   world.crash(0, 'keep');
   world.fabric.healAll();
   const again = await world.start(1, OPTIONS);
   await world.pass(LIMITS.powerLossPatienceMs / 2);
-  expect(again.groupStatus().filter(({ group, leader }) => group !== 0 && leader !== undefined)).toEqual([]);
+  expect(
+    again.status.groupStatus().filter(({ group, leader }) => group !== 0 && leader !== undefined),
+  ).toEqual([]);
   await world.start(0, OPTIONS);
-  await world.until('all serve', () => [...world.nodes.values()].every((node) => node.ready()));
+  await world.until('all serve', () => [...world.nodes.values()].every((node) => node.status.ready()));
   expect(await world.run(again, ['GET', 'key'])).toBe('acknowledged');
 });
 
@@ -102,7 +106,7 @@ test('a node that has lost power does not wait for ever for one that is gone for
   world.crash(2, 'keep');
   world.crash(1, 'lose');
   const again = await world.start(1, OPTIONS);
-  await world.until('two serve', () => again.ready(), LIMITS.powerLossPatienceMs + 10_000);
+  await world.until('two serve', () => again.status.ready(), LIMITS.powerLossPatienceMs + 10_000);
   expect(await world.run(again, ['GET', 'key'])).toBe('value');
 });
 
@@ -113,16 +117,16 @@ test('a node that was away while most lost power gives up what they have lost', 
   expect(await world.run(nodes[0]!, ['SET', 'key', 'lost'])).toBe('+OK');
   await world.until(
     'it has been applied',
-    () => nodes[2]!.digestOfSlot(12539) === nodes[0]!.digestOfSlot(12539),
+    () => nodes[2]!.status.digestOfSlot(12539) === nodes[0]!.status.digestOfSlot(12539),
   );
   cutOff(world, 2);
   for (const number of [0, 1]) world.crash(number, 'lose');
   const two = [await world.start(0, OPTIONS), await world.start(1, OPTIONS)];
-  await world.until('two serve', () => two.every((node) => node.ready()));
+  await world.until('two serve', () => two.every((node) => node.status.ready()));
   expect(await world.run(two[0]!, ['GET', 'key'])).toBe(null);
   expect(await world.run(two[0]!, ['SET', 'other', 'new'])).toBe('+OK');
   world.fabric.healAll();
-  await world.until('the third serves', () => nodes[2]!.ready());
+  await world.until('the third serves', () => nodes[2]!.status.ready());
   expect(await world.run(nodes[2]!, ['GET', 'old'])).toBe('value');
   expect(await world.run(nodes[2]!, ['GET', 'key'])).toBe(null);
   await expectEqualReplicas(world);
@@ -135,7 +139,7 @@ test('an older copy of a directory stays refused', async () => {
   world.crash(1, 'keep');
   const older = world.image(1);
   const again = await world.start(1, OPTIONS);
-  await world.until('it is back', () => again.ready());
+  await world.until('it is back', () => again.status.ready());
   world.crash(1, 'lose');
   world.putBack(1, older);
   await world.start(1, OPTIONS);
@@ -147,7 +151,7 @@ test('a read of an eventual bucket misses no acknowledged write because a node h
   const eventual = { bucket: 'eventual' };
   const { world, nodes } = await worldOf('eventual');
   cutOff(world, 2);
-  await world.until('it is missed', () => !nodes[0]!.peerConnected('n3'));
+  await world.until('it is missed', () => !nodes[0]!.status.peerConnected('n3'));
   expect(await world.run(nodes[0]!, ['SET', 'key', 'value'], eventual)).toBe('+OK');
   world.crash(1, 'lose');
   world.crash(0, 'keep');
@@ -159,6 +163,6 @@ test('a read of an eventual bucket misses no acknowledged write because a node h
     expect(await world.run(again, ['GET', 'key'], eventual)).toMatch(/^-/);
   }
   await world.start(0, OPTIONS);
-  await world.until('it is filled', () => again.eventualStatistics()?.filling === false);
+  await world.until('it is filled', () => again.status.eventual.statistics()?.filling === false);
   expect(await world.run(again, ['GET', 'key'], eventual)).toBe('value');
 });

@@ -63,7 +63,7 @@ async function startAgain(
   options: StartOptions,
 ): Promise<Node[]> {
   const nodes = await world.settled(Promise.all(numbers.map((number) => world.start(number, options))));
-  await world.until('they serve', () => nodes.every((node) => node.ready()));
+  await world.until('they serve', () => nodes.every((node) => node.status.ready()));
   expect(world.failures.size).toBe(0);
   return nodes;
 }
@@ -202,7 +202,7 @@ describe('a primary whose log begins behind its state', () => {
     world.contents[0]!.putBack(await withShortLog(world));
     const [node] = await startAgain(world, [0], options);
     await expectAll(world, node!, 10);
-    expect(node!.primaryOf(1)).toBe('shard0-replica1');
+    expect(node!.admin.failovers.primaryOf(1)).toBe('shard0-replica1');
   });
 
   test('does so when its whole store is gone, too', async () => {
@@ -211,7 +211,7 @@ describe('a primary whose log begins behind its state', () => {
     world.contents[0]!.putBack(new SimulatedDiskContents());
     const [node] = await startAgain(world, [0], options);
     await expectAll(world, node!, 10);
-    expect(node!.primaryOf(1)).toBe('shard0-replica1');
+    expect(node!.admin.failovers.primaryOf(1)).toBe('shard0-replica1');
   });
 
   test.each([0, 1])(
@@ -232,8 +232,8 @@ describe('a primary whose log begins behind its state', () => {
       const nodes = await world.settled(Promise.all([0, 1].map((number) => world.start(number, options))));
       await world.pass(20_000);
       expect(await world.run(nodes[0]!, ['GET', 'k0'])).toMatch(/^-/);
-      expect(nodes[0]!.ready()).toBe(false);
-      expect(await world.settled(nodes[asked]!.failover(1))).toBe('shard0-replica1');
+      expect(nodes[0]!.status.ready()).toBe(false);
+      expect(await world.settled(nodes[asked]!.admin.failovers.order(1))).toBe('shard0-replica1');
       for (const one of nodes) await expectAll(world, one, 10, [5, 6, 7, 8, 9]);
       expect(world.failures.size).toBe(0);
     },

@@ -68,7 +68,7 @@ function isolate(victim: DataReplica): () => void {
 }
 
 async function expectOnAll(world: NodeWorld, nodes: readonly Node[], value: string): Promise<void> {
-  await world.until('all are ready', () => nodes.every((node) => node.ready()));
+  await world.until('all are ready', () => nodes.every((node) => node.status.ready()));
   await world.pass(2000);
   for (const node of nodes)
     expect(await world.run(node, ['GET', KEY], { bucket, consistency: 'stale' })).toBe(value);
@@ -111,16 +111,18 @@ describe('an elected primary', () => {
           for (let count = 0; count < 20; count++) replica.proposeSlots(Buffer.alloc(0));
         },
       );
-      await world.settled(nodes[2]!.moveSlots([{ first: SLOT, last: SLOT, group: 2 }]));
+      await world.settled(nodes[2]!.admin.slots.plan([{ first: SLOT, last: SLOT, group: 2 }]));
       await world.until('the primary has frozen the slot', () => deposed !== undefined);
       const other = nodes.find(({ id }) => id !== deposed!.host.self)!;
       await world.until(
         'another one leads',
-        () => other.primaryOf(1) !== undefined && other.primaryOf(1) !== deposed!.host.self,
+        () =>
+          other.admin.failovers.primaryOf(1) !== undefined &&
+          other.admin.failovers.primaryOf(1) !== deposed!.host.self,
       );
       expect(await world.run(other, ['SET', KEY, 'after'], { bucket })).toBe('+OK');
       mayFreeze = true;
-      await world.until('the slot has arrived', () => other.map()!.moves === undefined);
+      await world.until('the slot has arrived', () => other.status.map()!.moves === undefined);
       await world.pass(500);
       heal();
       await expectOnAll(world, nodes, 'after');
@@ -132,7 +134,7 @@ describe('an elected primary', () => {
     const last: BucketSpecification = { ...DEFAULT_BUCKET, name: 'last', replication: 'mencius' };
     const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, SAFE, last] });
     expect(await world.run(nodes[2]!, ['SET', KEY, 'kept'], { bucket })).toBe('+OK');
-    await world.settled(nodes[0]!.failover(2, 'n2'));
+    await world.settled(nodes[0]!.admin.failovers.order(2, 'n2'));
     let heal = (): void => {};
     onStep(
       SLOT_ENTRY.adoptFetched,
@@ -141,10 +143,12 @@ describe('an elected primary', () => {
         heal = isolate(replica);
       },
     );
-    await world.settled(nodes[2]!.moveSlots([{ first: SLOT, last: SLOT, group: 2 }]));
+    await world.settled(nodes[2]!.admin.slots.plan([{ first: SLOT, last: SLOT, group: 2 }]));
     await world.pass(3000);
     heal();
-    await world.until('the slot has arrived', () => nodes.every((node) => node.map()!.moves === undefined));
+    await world.until('the slot has arrived', () =>
+      nodes.every((node) => node.status.map()!.moves === undefined),
+    );
     await expectOnAll(world, nodes, 'kept');
   });
 
@@ -167,7 +171,7 @@ test.each([
     const before = { shards: shardsOn([0, 1]), buckets: BUCKETS };
     const after = { shards: shardsOn([0, 1], [2]), buckets: BUCKETS };
     const nodes = [await world.start(0, before), await world.start(1, before)];
-    await world.until('they serve', () => nodes.every((node) => node.ready()));
+    await world.until('they serve', () => nodes.every((node) => node.status.ready()));
     const key = Array.from({ length: 5000 }, (__, i) => `k${i}`).find((name) => {
       const slot = slotOf(bytes(name));
       return slot >= 8192 && slot < 8192 + 64 && slot % 2 === 1;
@@ -196,17 +200,21 @@ test.each([
           },
       ),
     );
-    await world.settled(nodes[0]!.reshard(after.shards));
+    await world.settled(nodes[0]!.admin.shards.reshard(after.shards));
     await world.until('the slot is imported', () => isImported, 8000);
     world.crash(0);
     await world.pass(1500);
     if (restarts) world.crash(2);
     const named = nodes[1]!;
-    await world.settled(named.failover(1));
+    await world.settled(named.admin.failovers.order(1));
     expect(await world.run(named, ['SET', key, 'after'])).toBe('+OK');
     isHeldBack = false;
     if (restarts) target = await world.start(2, after);
-    await world.until('the slot has arrived', () => target.map()?.slotOwners[slotOf(bytes(key))] === 2, 6000);
+    await world.until(
+      'the slot has arrived',
+      () => target.status.map()?.slotOwners[slotOf(bytes(key))] === 2,
+      6000,
+    );
     expect(await world.run(target, ['GET', key])).toBe('after');
   },
 );

@@ -29,7 +29,7 @@ test('a bucket with primaries keeps each write that one replica has, whichever n
     for (let key = 0; key < 12; key++)
       expect(await world.run(asked, ['GET', `key:${key}`], { bucket })).toBe(String(round + 1));
     nodes[round] = await world.settled(world.start(round, OPTIONS));
-    await world.until('it is ready', () => nodes[round]!.ready());
+    await world.until('it is ready', () => nodes[round]!.status.ready());
   }
   expect(world.failures.size).toBe(0);
 });
@@ -38,12 +38,12 @@ test('a person gives the place of a primary to another node, and nothing is lost
   const world = new NodeWorld('named', 3);
   const nodes = await world.startAll(OPTIONS);
   expect(await world.run(nodes[0]!, ['INCR', 'n'], { bucket })).toBe(1);
-  const group = nodes[0]!.locate(0).group;
+  const group = nodes[0]!.data.locate(0).group;
   for (const to of ['n2', 'n3', 'n1']) {
-    expect(await world.settled(nodes[1]!.failover(group, to))).toBe(to);
-    await world.until('all know', () => nodes.every((node) => node.primaryOf(group) === to));
+    expect(await world.settled(nodes[1]!.admin.failovers.order(group, to))).toBe(to);
+    await world.until('all know', () => nodes.every((node) => node.admin.failovers.primaryOf(group) === to));
   }
-  await expect(world.settled(nodes[0]!.failover(group))).rejects.toThrow(
+  await expect(world.settled(nodes[0]!.admin.failovers.order(group))).rejects.toThrow(
     /n1 is the primary .* can be reached/,
   );
   expect(await world.run(nodes[0]!, ['INCR', 'n'], { bucket })).toBe(2);
@@ -52,16 +52,16 @@ test('a person gives the place of a primary to another node, and nothing is lost
 test('a node without a replica of a key reads it from those that are left, and never more than the bound behind', async () => {
   const world = new NodeWorld('outside', 4);
   const nodes = await world.startAll(OPTIONS);
-  const { group } = nodes[0]!.locate(SLOT);
-  const members = nodes[0]!.map()!.groups.find(({ id }) => id === group)!.members;
+  const { group } = nodes[0]!.data.locate(SLOT);
+  const members = nodes[0]!.status.map()!.groups.find(({ id }) => id === group)!.members;
   const outside = nodes.find(({ id }) => !members.includes(id))!;
   expect(await world.run(outside, ['SET', 'k', 'v'], { bucket })).toBe('+OK');
   const replicas = nodes.filter(({ id }) => members.includes(id));
   await world.until(
     'all replicas have it',
-    () => new Set(replicas.map((node) => node.digestOfSlot(SLOT))).size === 1,
+    () => new Set(replicas.map((node) => node.status.digestOfSlot(SLOT))).size === 1,
   );
-  const primary = outside.primaryOf(group);
+  const primary = outside.admin.failovers.primaryOf(group);
   const [last] = replicas.filter(({ id }) => id !== primary);
   for (const node of replicas) if (node !== last) world.crash(nodes.indexOf(node));
   await world.pass(500);
@@ -83,23 +83,26 @@ describe('a shard with one replica', () => {
     const options = shard(0);
     const [first, second] = await world.startAll(options);
     expect(await world.run(first!, ['SET', 'k', 'both'])).toBe('+OK');
-    const digest = first!.digestOfSlot(SLOT);
-    await world.until('the replica has it', () => second!.digestOfSlot(SLOT) === digest);
+    const digest = first!.status.digestOfSlot(SLOT);
+    await world.until('the replica has it', () => second!.status.digestOfSlot(SLOT) === digest);
     world.crash(1);
     expect(await world.run(first!, ['SET', 'k', 'alone'])).toBe('+OK');
     expect(await world.run(first!, ['GET', 'k'])).toBe('alone');
     world.crash(0);
     const replica = await world.start(1, options);
-    await world.until('it is back', () => replica.map() !== undefined);
-    expect(await world.settled(replica.failover(1))).toBe(replica.id);
+    await world.until('it is back', () => replica.status.map() !== undefined);
+    expect(await world.settled(replica.admin.failovers.order(1))).toBe(replica.id);
     expect(await world.run(replica, ['GET', 'k'])).toBe('both');
     expect(await world.run(replica, ['SET', 'other', 'new'])).toBe('+OK');
     const returned = await world.start(0, options);
-    await world.until('it follows', () => returned.ready() && returned.primaryOf(1) === replica.id);
+    await world.until(
+      'it follows',
+      () => returned.status.ready() && returned.admin.failovers.primaryOf(1) === replica.id,
+    );
     expect(await world.run(returned, ['GET', 'k'])).toBe('both');
     await world.until(
       'what only the old primary had is gone',
-      () => returned.digestOfSlot(SLOT) === replica.digestOfSlot(SLOT),
+      () => returned.status.digestOfSlot(SLOT) === replica.status.digestOfSlot(SLOT),
     );
     expect(world.failures.size).toBe(0);
   });
@@ -122,6 +125,6 @@ describe('a shard with one replica', () => {
     for (const number of [0, 1]) world.crash(number);
     const again = await world.startAll(options);
     expect(await world.run(again[1]!, ['GET', 'k'])).toBe('v');
-    expect(again[1]!.primaryOf(1)).toBe(again[0]!.id);
+    expect(again[1]!.admin.failovers.primaryOf(1)).toBe(again[0]!.id);
   });
 });

@@ -12,16 +12,16 @@ describe('a node that is left alone', () => {
     const [first] = await world.startAll({ buckets: BUCKETS });
     world.crash(1);
     world.crash(2);
-    await world.until('it is not ready', () => !first!.ready());
+    await world.until('it is not ready', () => !first!.status.ready());
     await world.until('it knows no leader, not even itself', () =>
-      first!.groupStatus().every(({ leader }) => leader === undefined),
+      first!.status.groupStatus().every(({ leader }) => leader === undefined),
     );
-    expect(first!.peerProblem('n2')).toBe('node-1:9001: nothing listens there');
+    expect(first!.status.peers.problemOf('n2')).toBe('node-1:9001: nothing listens there');
     const alone = { bucket: 'eventual', quorum: { r: 1, w: 1 } };
     expect(await world.run(first!, ['SET', 'key', 'value'], alone)).toBe('+OK');
     expect(await world.run(first!, ['GET', 'key'], alone)).toBe('value');
     await world.start(1, { buckets: BUCKETS });
-    await world.until('it is ready', () => first!.ready());
+    await world.until('it is ready', () => first!.status.ready());
     expect(await world.run(first!, ['SET', 'key', 'value'])).toBe('+OK');
   });
 
@@ -29,18 +29,18 @@ describe('a node that is left alone', () => {
     const world = new NodeWorld('front', 4);
     for (const number of [0, 1, 2]) await world.start(number, { buckets: BUCKETS });
     const front = await world.start(3, { buckets: BUCKETS, roles: ['coordinator'] });
-    await world.until('it is ready', () => front.ready());
+    await world.until('it is ready', () => front.status.ready());
     world.crash(1);
     world.crash(2);
     await world.until('it knows no leader', () =>
-      front.groupStatus().every(({ leader }) => leader === undefined),
+      front.status.groupStatus().every(({ leader }) => leader === undefined),
     );
-    expect(front.ready()).toBe(false);
+    expect(front.status.ready()).toBe(false);
     expect(await world.run(front, ['SET', 'key', 'value'], { bucket: 'eventual', quorum: { w: 1 } })).toBe(
       '+OK',
     );
     await world.start(2, { buckets: BUCKETS });
-    await world.until('it is ready again', () => front.ready());
+    await world.until('it is ready again', () => front.status.ready());
   });
 });
 
@@ -68,7 +68,7 @@ async function expectIn(world: NodeWorld, node: Node, value: string): Promise<vo
 /** What the logs of all groups hold that nodes have applied, in the order of groups and replications. */
 function appliedIn(nodes: readonly Node[]): number[] {
   const of = (node: Node): number[] =>
-    node
+    node.status
       .groupStatus()
       .flatMap(({ local, furtherLogs = [] }) => [
         local?.appliedIndex ?? 0,
@@ -91,11 +91,11 @@ describe('a node that was away, in a cluster with buckets of every replication',
   /** It is ready only when it has all that the others had when it came back; then the next node may go. */
   async function expectSafe(world: NodeWorld, [first, second]: readonly Node[], third: Node): Promise<void> {
     const missed = appliedIn([first!, second!]);
-    await world.until('it is ready', () => third.ready());
+    await world.until('it is ready', () => third.status.ready());
     for (const [log, index] of appliedIn([third]).entries())
       expect(index).toBeGreaterThanOrEqual(missed[log]!);
     world.crash(0);
-    await world.until('the others lead', () => second!.ready() && third.ready());
+    await world.until('the others lead', () => second!.status.ready() && third.status.ready());
     await expectIn(world, third, 'meanwhile');
     await writeTo(world, third, 'after');
     await expectIn(world, second!, 'after');
@@ -110,7 +110,7 @@ describe('a node that was away, in a cluster with buckets of every replication',
     }
     await writeTo(world, nodes[0]!, 'meanwhile');
     const third = await world.start(2, options);
-    expect(third.ready()).toBe(false);
+    expect(third.status.ready()).toBe(false);
     await expectSafe(world, nodes, third);
   });
 
@@ -120,11 +120,11 @@ describe('a node that was away, in a cluster with buckets of every replication',
       world.fabric.block(2, other);
       world.fabric.block(other, 2);
     }
-    await world.until('it misses the others', () => !nodes[2]!.ready());
+    await world.until('it misses the others', () => !nodes[2]!.status.ready());
     await writeTo(world, nodes[0]!, 'meanwhile');
     await world.pass(2000);
     world.fabric.healAll();
-    expect(nodes[2]!.ready()).toBe(false);
+    expect(nodes[2]!.status.ready()).toBe(false);
     await expectSafe(world, nodes, nodes[2]!);
   });
 
@@ -132,14 +132,16 @@ describe('a node that was away, in a cluster with buckets of every replication',
     const world = new NodeWorld('successor', 4);
     const founding = { ...options, join: [0, 1, 2].map((number) => addressOfNode(number)) };
     const nodes = await Promise.all([0, 1, 2].map((number) => world.start(number, founding)));
-    await world.until('all are ready', () => nodes.every((node) => node.ready()));
+    await world.until('all are ready', () => nodes.every((node) => node.status.ready()));
     world.crash(2);
     await writeTo(world, nodes[0]!, 'meanwhile');
     const spare = await world.start(3, { ...founding, spare: true });
-    await world.until('the spare is ready', () => spare.ready());
-    await world.settled(nodes[0]!.replaceNode('n3', 'n4'));
-    await world.until('it knows of its new place', () => spare.map()!.groups[1]!.members.includes('n4'));
-    expect(spare.ready()).toBe(false);
+    await world.until('the spare is ready', () => spare.status.ready());
+    await world.settled(nodes[0]!.admin.nodes.replace('n3', 'n4'));
+    await world.until('it knows of its new place', () =>
+      spare.status.map()!.groups[1]!.members.includes('n4'),
+    );
+    expect(spare.status.ready()).toBe(false);
     await expectSafe(world, nodes, spare);
   });
 });
@@ -149,12 +151,13 @@ describe('a node that is up to date', () => {
     const world = new NodeWorld('steady', 4);
     const options = { buckets: ALL_BUCKETS, join: [0, 1, 2].map((number) => addressOfNode(number)) };
     const nodes = await Promise.all([0, 1, 2].map((number) => world.start(number, options)));
-    await world.until('all are ready', () => nodes.every((node) => node.ready()));
-    const hasLeaders = (node: Node): boolean => node.obstacles().every(({ isLeaderless }) => isLeaderless);
+    await world.until('all are ready', () => nodes.every((node) => node.status.ready()));
+    const hasLeaders = (node: Node): boolean =>
+      node.status.lifecycle.obstacles().every(({ isLeaderless }) => isLeaderless);
     for (let round = 0; round < 16; round++) {
       if (round === 4) {
         // It becomes a member of groups all the same.
-        await world.settled(nodes[0]!.pauseMoves(true));
+        await world.settled(nodes[0]!.admin.slots.pause(true));
         await world.start(3, options);
       }
       const replies = ALL_BUCKETS.flatMap(({ name: bucket }) =>
@@ -164,7 +167,8 @@ describe('a node that is up to date', () => {
       );
       await world.until('all is written', () => {
         for (const node of nodes)
-          if (!hasLeaders(node)) expect.fail(`${node.id}: ${JSON.stringify(node.obstacles())}`);
+          if (!hasLeaders(node))
+            expect.fail(`${node.id}: ${JSON.stringify(node.status.lifecycle.obstacles())}`);
         return replies.every(({ length }) => length > 0);
       });
       await world.pass(500);
@@ -196,12 +200,12 @@ describe('the counters of the log', () => {
     const world = new NodeWorld('log counters', 3);
     const [node] = await world.startAll({ checkpointIntervalMs: 100 });
     for (let i = 0; i < 200; i++) expect(await world.run(node!, ['SET', `k${i}`, 'v'])).toBe('+OK');
-    const { logSyncs, logSyncMs, logTotalSyncMs, logWrittenBytes } = node!.counters();
+    const { logSyncs, logSyncMs, logTotalSyncMs, logWrittenBytes } = node!.status.counters();
     expect(logSyncs).toBeGreaterThan(100);
     expect(logSyncMs).toBeGreaterThan(0);
     expect(logTotalSyncMs).toBeGreaterThan(10 * logSyncMs);
     for (let i = 0; i < 20; i++) await world.run(node!, ['SET', `k${i}`, 'w']);
-    const later = node!.counters();
+    const later = node!.status.counters();
     expect(later.logTotalSyncMs).toBeGreaterThan(logTotalSyncMs);
     expect(later.logWrittenBytes).toBeGreaterThan(logWrittenBytes);
   });

@@ -16,12 +16,12 @@ const FOLLOWING: BucketSpecification = {
 };
 const keys = Array.from({ length: 60 }, (_, number) => `k${number}`);
 
-const bucketOf = (node: Node) => node.bucketByName('eventual')?.quorum;
-const changes = (node: Node): boolean => (node.map()?.replicas?.begun ?? 0) > 0;
+const bucketOf = (node: Node) => node.data.bucketByName('eventual')?.quorum;
+const changes = (node: Node): boolean => (node.status.map()?.replicas?.begun ?? 0) > 0;
 
 async function settled(world: NodeWorld, nodes: readonly Node[]): Promise<void> {
   await world.until('the change of replicas is over at all nodes', () => {
-    const epochs = new Set(nodes.map((node) => node.map()?.epoch));
+    const epochs = new Set(nodes.map((node) => node.status.map()?.epoch));
     return epochs.size === 1 && !nodes.some(changes);
   });
 }
@@ -30,11 +30,11 @@ async function settled(world: NodeWorld, nodes: readonly Node[]): Promise<void> 
 async function inPlace(world: NodeWorld, nodes: readonly Node[]): Promise<void> {
   const slots = new Set(keys.map((key) => slotOf(Buffer.from(key))));
   const isRight = (slot: number): boolean => {
-    const map = nodes[0]!.map()!;
+    const map = nodes[0]!.status.map()!;
     const n = bucketOf(nodes[0]!)!.n;
     const members = map.groups.find(({ id }) => id === map.slotOwners[slot])!.members.slice(0, n);
-    const digests = nodes.map((node) => node.eventualDigestOfSlot(slot));
-    const held = digests.filter((_, i) => members.includes(nodes[i]!.map()!.nodes[i]!.id));
+    const digests = nodes.map((node) => node.status.eventual.digestOfSlot(slot));
+    const held = digests.filter((_, i) => members.includes(nodes[i]!.status.map()!.nodes[i]!.id));
     return new Set(held).size === 1 && held[0] !== 0 && digests.filter((digest) => digest !== 0).length === n;
   };
   await world.until('all slots are where they belong', () => [...slots].every(isRight));
@@ -60,7 +60,7 @@ describe('the replicas of an eventual bucket', () => {
     };
     for (const _ of keys) await write();
     for (const n of [3, 1, 2]) {
-      const updated = world.settled(nodes[1]!.updateBucket('eventual', { n }));
+      const updated = world.settled(nodes[1]!.admin.buckets.update('eventual', { n }));
       while (bucketOf(nodes[0]!)?.n !== n) await write();
       await updated;
       expect(await world.run(nodes[2]!, ['DBSIZE'], BUCKET)).toBe(keys.length);
@@ -77,14 +77,14 @@ describe('the replicas of an eventual bucket', () => {
     const world = new NodeWorld('grow', 3);
     const buckets = [DEFAULT_BUCKET, FOLLOWING];
     const first = await world.start(0, joining(world, [0], { buckets }));
-    await world.until('the first serves', () => first.ready());
+    await world.until('the first serves', () => first.status.ready());
     expect(bucketOf(first)?.n).toBe(1);
     for (const key of keys) expect(await world.run(first, ['SET', key, key], BUCKET)).toBe('+OK');
     const nodes = [first];
     for (const number of [1, 2]) {
       const node = await world.start(number, joining(world, [0], { buckets }));
       nodes.push(node);
-      await world.until('it has joined', () => node.map()?.nodes.length === number + 1);
+      await world.until('it has joined', () => node.status.map()?.nodes.length === number + 1);
       await settled(world, nodes);
       expect(bucketOf(first)?.n).toBe(number + 1);
     }

@@ -14,7 +14,7 @@ async function watchKeys(world: NodeWorld, node: Node, bucket: string): Promise<
     hasBegun = true;
     for (const { changes } of watch.take()) keys.push(...changes.map(({ key }) => key.toString()));
   };
-  const watch = node.watch(node.bucketByName(bucket)!, Buffer.alloc(0), undefined, () =>
+  const watch = node.data.watch(node.data.bucketByName(bucket)!, Buffer.alloc(0), undefined, () =>
     queueMicrotask(take),
   );
   await world.until('the watch begins', () => hasBegun);
@@ -28,7 +28,7 @@ test('a watcher gets no changes that the previous process of its node has reques
   const nodes: Node[] = [];
   for (const number of [0, 1, 2, 3])
     nodes.push(await world.start(number, number < 3 ? options : coordinator));
-  await world.until('all nodes are ready', () => nodes.every((node) => node.ready()));
+  await world.until('all nodes are ready', () => nodes.every((node) => node.status.ready()));
   /** Each write ends a long poll, so the keys decide which member holds the request with which id. */
   const write = async (bucket: string): Promise<string[]> => {
     const written = Array.from({ length: 6 }, (_, i) => `${bucket}:${i}`);
@@ -44,7 +44,7 @@ test('a watcher gets no changes that the previous process of its node has reques
   // The members still hold the long polls of the previous process.
   world.crash(3, 'keep');
   const restarted = await world.start(3, coordinator);
-  await world.until('the node is ready again', () => restarted.ready());
+  await world.until('the node is ready again', () => restarted.status.ready());
   const keys = await watchKeys(world, restarted, 'default');
   const written = await write('default');
   await write('other');

@@ -37,7 +37,7 @@ class Lives {
   async allReady(): Promise<void> {
     await this.world.until(
       'all are ready',
-      () => this.#nodes.every((node) => node.ready()) || this.#hasFailed,
+      () => this.#nodes.every((node) => node.status.ready()) || this.#hasFailed,
     );
     expect([...this.world.failures]).toEqual([]);
   }
@@ -71,7 +71,7 @@ class Lives {
   }
 
   get map(): ClusterMap {
-    const maps = this.#nodes.flatMap((node) => node.map() ?? []);
+    const maps = this.#nodes.flatMap((node) => node.status.map() ?? []);
     return maps.reduce((newest, map) => (map.epoch > newest.epoch ? map : newest));
   }
 
@@ -81,7 +81,7 @@ class Lives {
 
   async replace(id: string, by: string, through: number): Promise<void> {
     await this.world.until(`${by} belongs to the cluster`, () => this.has(by));
-    await this.world.settled(this.node(through).replaceNode(id, by));
+    await this.world.settled(this.node(through).admin.nodes.replace(id, by));
   }
 
   get #buckets(): readonly BucketSpecification[] {
@@ -111,7 +111,7 @@ test(
     const lives = new Lives('removed', 3, 3, { buckets: [DEFAULT_BUCKET] });
     await lives.form();
     await lives.write('first', [0, 1, 2]);
-    await lives.world.settled(lives.node(0).removeNode('n2'));
+    await lives.world.settled(lives.node(0).admin.nodes.remove('n2'));
     await lives.world.until('it has left', () => !lives.has('n2'));
     await lives.join(1);
     await lives.allReady();
@@ -138,7 +138,7 @@ test('a node that slept while another one left and came back finds no majority w
     () =>
       lives
         .node(1)
-        .map()
+        .status.map()
         ?.groups.every(({ members }) => members.includes('n2')) === true,
   );
   // The nodes that know the writes are away: the sleeper and the empty node are two of the three former members.
@@ -149,7 +149,9 @@ test('a node that slept while another one left and came back finds no majority w
   for (const number of [2, 3]) await lives.start(number);
   await lives.world.until('it has left', () => !lives.has('n4'));
   lives.world.crash(3, 'keep');
-  await lives.world.until('all are ready', () => [0, 1, 2].every((number) => lives.node(number).ready()));
+  await lives.world.until('all are ready', () =>
+    [0, 1, 2].every((number) => lives.node(number).status.ready()),
+  );
   await lives.expectAll('second', 0);
   await lives.write('third', [0, 1, 2]);
   await lives.expectAll('third', 1);
@@ -161,7 +163,7 @@ test('two data nodes and a log node keep all writes while each of them is replac
   const log: StartOptions = { roles: ['log', 'coordinator'] };
   await lives.form((number) => (number === 2 ? log : {}));
   await lives.write('first', [0, 1, 2]);
-  await lives.world.settled(lives.node(0).removeNode('n3'));
+  await lives.world.settled(lives.node(0).admin.nodes.remove('n3'));
   await lives.world.until('it has left', () => !lives.has('n3'));
   await lives.join(2, log);
   await lives.join(3, { spare: true });
@@ -178,6 +180,8 @@ test('two data nodes and a log node keep all writes while each of them is replac
   lives.world.failures.clear();
   await lives.allReady();
   lives.world.crash(0);
-  await lives.world.until('the others serve', () => [1, 2].every((number) => lives.node(number).ready()));
+  await lives.world.until('the others serve', () =>
+    [1, 2].every((number) => lives.node(number).status.ready()),
+  );
   await lives.expectAll('third', 1);
 });

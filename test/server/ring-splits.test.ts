@@ -40,13 +40,15 @@ class SplitRing {
 
   async split(): Promise<void> {
     this.world.separate([0, 1], [2, 3]);
-    const missed = (node: Node): number => node.members().filter(({ reachable }) => !reachable).length;
+    const missed = (node: Node): number =>
+      node.status.membership.states().filter(({ reachable }) => !reachable).length;
     await this.world.until('they miss each other', () => this.nodes.every((node) => missed(node) === 2));
   }
 
   async join(): Promise<void> {
     this.world.fabric.healAll();
-    const histories = (): Set<number> => new Set(this.nodes.map((node) => digestOfHistory(node.map()!)));
+    const histories = (): Set<number> =>
+      new Set(this.nodes.map((node) => digestOfHistory(node.status.map()!)));
     await this.world.until('all know the same changes', () => histories().size === 1);
   }
 
@@ -56,7 +58,7 @@ class SplitRing {
   }
 
   async create(node: Node, name: string, changes: Partial<BucketSpecification> = {}): Promise<number> {
-    return (await this.world.settled(node.createBucket({ ...BUCKET, name, ...changes }))).id;
+    return (await this.world.settled(node.admin.buckets.create({ ...BUCKET, name, ...changes }))).id;
   }
 
   /** Returns the keys that were taken: some have no replica in a part. */
@@ -90,9 +92,9 @@ const ACTIONS: readonly BucketAction[] = ['write', 'update', 'flush', 'drop', 'c
 /** Then the part writes the key of its name, where it has the bucket. */
 async function act(ring: SplitRing, node: Node, name: string, action: BucketAction): Promise<void> {
   const { world } = ring;
-  if (action === 'update') await world.settled(node.updateBucket(name, { ttlMs: 3_600_000 }));
+  if (action === 'update') await world.settled(node.admin.buckets.update(name, { ttlMs: 3_600_000 }));
   if (action === 'flush') expect(await world.run(node, ['FLUSHDB'], { bucket: name })).toBe('+OK');
-  if (action === 'drop' || action === 'create again') await world.settled(node.dropBucket(name));
+  if (action === 'drop' || action === 'create again') await world.settled(node.admin.buckets.drop(name));
   if (action === 'create again') await ring.create(node, name);
   const key = node === ring.left ? 'left' : 'right';
   if (action !== 'drop') expect(await world.run(node, ['SET', key, 'v'], { bucket: name })).toBe('+OK');
@@ -151,7 +153,7 @@ describe('parts of a ring that see each other again', () => {
       const found: (string | undefined)[] = [];
       for (const position of pairs.keys()) {
         const bucket = nameOf(position);
-        const isThere = node.bucketByName(bucket) !== undefined;
+        const isThere = node.data.bucketByName(bucket) !== undefined;
         const keys = isThere
           ? ((await ring.world.run(node, ['KEYS', '*'], { bucket })) as string[])
           : undefined;
@@ -188,7 +190,7 @@ describe('parts of a ring that see each other again', () => {
       await ring.expectKeys('orders', orders);
       await ring.expectKeys('carts', carts);
       for (const node of ring.nodes)
-        expect(['orders', 'carts'].map((name) => node.bucketByName(name)!.id)).toEqual(numbers);
+        expect(['orders', 'carts'].map((name) => node.data.bucketByName(name)!.id)).toEqual(numbers);
     };
     await check();
     await ring.restart();
@@ -212,12 +214,12 @@ describe('parts of a ring that see each other again', () => {
     await ring.expectKeys('orders', keys);
     // Connections that have selected it by either number go on.
     for (const node of ring.nodes)
-      expect(numbers.map((number) => node.bucketById(number)?.name)).toEqual(['orders', 'orders']);
+      expect(numbers.map((number) => node.data.bucketById(number)?.name)).toEqual(['orders', 'orders']);
     await ring.restart();
     await ring.expectKeys('orders', keys);
-    await ring.world.settled(ring.right.dropBucket('orders'));
+    await ring.world.settled(ring.right.admin.buckets.drop('orders'));
     await ring.world.until('it is gone', () =>
-      ring.nodes.every((node) => node.bucketByName('orders') === undefined),
+      ring.nodes.every((node) => node.data.bucketByName('orders') === undefined),
     );
     await ring.create(ring.left, 'orders');
     await ring.expectKeys('orders', []);
@@ -228,12 +230,12 @@ describe('parts of a ring that see each other again', () => {
     await ring.start();
     await ring.create(ring.left, 'orders');
     await ring.split();
-    await ring.world.settled(ring.left.dropBucket('orders'));
+    await ring.world.settled(ring.left.admin.buckets.drop('orders'));
     await ring.create(ring.left, 'orders');
     const keys = await ring.write(ring.left, 'orders', 'left');
     await ring.create(ring.right, 'later');
     await ring.create(ring.right, 'even-later');
-    await ring.world.settled(ring.right.dropBucket('orders'));
+    await ring.world.settled(ring.right.admin.buckets.drop('orders'));
     await ring.join();
     await ring.expectKeys('orders', keys);
   });
@@ -242,8 +244,8 @@ describe('parts of a ring that see each other again', () => {
     const ring = new SplitRing('users');
     await ring.start();
     const set = async (node: Node, name: string, changes: Partial<UserDescription>): Promise<void> => {
-      const user = node.map()!.users?.find((known) => known.name === name) ?? newUser(name);
-      await ring.world.settled(node.setUser({ ...user, ...changes }));
+      const user = node.status.map()!.users?.find((known) => known.name === name) ?? newUser(name);
+      await ring.world.settled(node.admin.users.set({ ...user, ...changes }));
     };
     for (const name of ['ada', 'eve'])
       await set(ring.left, name, {
@@ -262,7 +264,7 @@ describe('parts of a ring that see each other again', () => {
     await set(ring.right, 'eve', { commands: ['+@all', '-flushall'] });
     await ring.join();
     for (const node of ring.nodes) {
-      const users = new Map(node.map()!.users!.map((user) => [user.name, user]));
+      const users = new Map(node.status.map()!.users!.map((user) => [user.name, user]));
       expect(users.get('ada')).toMatchObject({ enabled: true, passwords: ['kept'], keys: ['~app:*'] });
       expect(users.get('eve')).toMatchObject({
         enabled: false,
@@ -273,7 +275,7 @@ describe('parts of a ring that see each other again', () => {
     // A later change of a user includes both.
     await set(ring.right, 'eve', { enabled: true });
     await ring.world.until('all know it', () =>
-      ring.nodes.every((node) => node.map()!.users!.find(({ name }) => name === 'eve')!.enabled),
+      ring.nodes.every((node) => node.status.map()!.users!.find(({ name }) => name === 'eve')!.enabled),
     );
   });
 });

@@ -12,8 +12,8 @@ test.each(['quoin.eval', 'quoin.eval-ro'])(
   async (command) => {
     const world = new NodeWorld('script node', 1);
     const node = (await world.startAll())[0]!;
-    node.scriptNode.info = () => new VerbatimReply('# Server');
-    node.channels.subscriptions.add('channel', bytes('news'), { receive: () => {} });
+    node.data.scriptNode.info = () => new VerbatimReply('# Server');
+    node.data.channels.subscriptions.add('channel', bytes('news'), { receive: () => {} });
     const source = bytes('return {redis.call("INFO"),redis.call("PUBSUB","NUMSUB","news")}');
     const call = {
       routingKey: bytes('a'),
@@ -30,7 +30,7 @@ test.each(['quoin.eval', 'quoin.eval-ro'])(
 
 test('the RESP server answers the INFO of scripts', async () => {
   const { node } = await openServer();
-  expect(node.scriptNode.info?.([bytes('server')])).toMatchObject({
+  expect(node.data.scriptNode.info?.([bytes('server')])).toMatchObject({
     text: expect.stringContaining('redis_version:') as string,
   });
 });

@@ -31,18 +31,20 @@ async function startCluster(
   };
   const nodes: Node[] = [];
   for (let number = 0; number < count; number++) nodes.push(await world.start(number, startOptions));
-  await world.until('all nodes are ready', () => nodes.every((node) => node.ready()));
+  await world.until('all nodes are ready', () => nodes.every((node) => node.status.ready()));
   await world.run(nodes[0]!, ['SET', 'ready', 1]);
   // Leadership moves to the preferred members first.
   await world.pass(2000);
   const findLeader = (at: Node): number => {
-    const description = at.bucketByName('default')!;
-    return Number(at.locate(description.slot!, description).leader?.slice(1)) - 1;
+    const description = at.data.bucketByName('default')!;
+    return Number(at.data.locate(description.slot!, description).leader?.slice(1)) - 1;
   };
   const leader = findLeader(nodes[0]!);
   const follower = nodes[(leader + 1) % count]!;
   const listTerms = (): string =>
-    JSON.stringify(nodes.map((node) => node.groupStatus().map(({ local, leader }) => [local?.term, leader])));
+    JSON.stringify(
+      nodes.map((node) => node.status.groupStatus().map(({ local, leader }) => [local?.term, leader])),
+    );
   return { world, nodes, leader, follower, findLeader, listTerms, startOptions };
 }
 
@@ -146,7 +148,7 @@ test('a script that kills its leaders is not given to a third one', async () => 
   const { world, findLeader } = await startCluster({}, { replicas: 5 }, 5);
   // The client's node holds no replica, so it cannot become one of the leaders that are killed.
   const client = await world.start(5, { roles: ['coordinator'], join: [world.machines[0]!.address] });
-  await world.until('the coordinator is ready', () => client.ready());
+  await world.until('the coordinator is ready', () => client.status.ready());
   const trials = spyOn(EntryTrial.prototype, 'run').mockImplementation(() => {
     const running = [...world.nodes].find(([number, node]) => findLeader(node) === number)!;
     world.crash(running[0], 'keep');
@@ -222,6 +224,6 @@ test('a command that stops every node is named by its place, and can be skipped'
   await restart();
   expect(await findPlace()).toBe(place);
   const node = await restart(new Set([place]));
-  await world.until('the node is ready', () => node.ready());
+  await world.until('the node is ready', () => node.status.ready());
   expect(await world.run(node, ['MGET', 'ready', 'n'])).toEqual(['1', null]);
 });

@@ -64,16 +64,20 @@ class Load {
         expect(`${bucket}/${key} ${String(found)}`).toBe(`${bucket}/${key} ${String(count ?? null)}`);
       }
     await this.#world.until('replicas are equal', () =>
-      KEYS.every((key) => new Set(nodes.map((node) => node.digestOfSlot(slotOf(bytes(key))))).size === 1),
+      KEYS.every(
+        (key) => new Set(nodes.map((node) => node.status.digestOfSlot(slotOf(bytes(key))))).size === 1,
+      ),
     );
     expect([...this.#world.failures].map(([node, error]) => `${node}: ${String(error)}`)).toEqual([]);
   }
 }
 
 async function move(world: NodeWorld, nodes: readonly Node[], group: number): Promise<void> {
-  await world.settled(nodes[1]!.moveSlots([{ first: 0, last: LAST_SLOT, group }]));
+  await world.settled(nodes[1]!.admin.slots.plan([{ first: 0, last: LAST_SLOT, group }]));
   await world.until('the slots have arrived', () =>
-    nodes.every((node) => node.map()?.slotOwners[0] === group && node.map()?.moves === undefined),
+    nodes.every(
+      (node) => node.status.map()?.slotOwners[0] === group && node.status.map()?.moves === undefined,
+    ),
   );
 }
 
@@ -88,7 +92,7 @@ describe('several log protocols on each node', () => {
       }
     for (const number of nodes.keys()) world.crash(number);
     const again = await world.settled(Promise.all(nodes.map((_, number) => world.start(number, OPTIONS))));
-    await world.until('all are ready', () => again.every((node) => node.ready()));
+    await world.until('all are ready', () => again.every((node) => node.status.ready()));
     for (let key = 0; key < 12; key++)
       for (const bucket of NAMES)
         expect(await world.run(again[(key + 1) % 3]!, ['GET', `key:${key}`], { bucket })).toBe(
@@ -104,12 +108,12 @@ describe('several log protocols on each node', () => {
     const nodes = await world.startAll(OPTIONS);
     const load = new Load(world, nodes.slice(1));
     await move(world, nodes, 2);
-    await world.settled(nodes[1]!.moveSlots([{ first: 0, last: LAST_SLOT, group: 1 }]));
-    await world.until('some are back', () => nodes[2]!.map()?.slotOwners[0] === 1);
+    await world.settled(nodes[1]!.admin.slots.plan([{ first: 0, last: LAST_SLOT, group: 1 }]));
+    await world.until('some are back', () => nodes[2]!.status.map()?.slotOwners[0] === 1);
     world.crash(0);
-    await world.until('all are back', () => nodes[2]!.map()?.moves === undefined);
+    await world.until('all are back', () => nodes[2]!.status.map()?.moves === undefined);
     nodes[0] = await world.start(0, OPTIONS);
-    await world.until('all are ready', () => nodes.every((node) => node.ready()));
+    await world.until('all are ready', () => nodes.every((node) => node.status.ready()));
     await load.end(nodes);
   });
 
@@ -118,7 +122,7 @@ describe('several log protocols on each node', () => {
     const join = world.machines.slice(0, 3).map(({ address }) => address);
     const options = { join };
     const nodes = await Promise.all([0, 1, 2].map((number) => world.start(number, options)));
-    await world.until('all are ready', () => nodes.every((node) => node.ready()));
+    await world.until('all are ready', () => nodes.every((node) => node.status.ready()));
     await move(world, nodes, 2);
     // One of the founders loses its disk, and is another member since.
     world.crash(2);
@@ -126,17 +130,23 @@ describe('several log protocols on each node', () => {
     world.contents[2]!.wipe();
     nodes[2] = await world.start(2, options);
     const isWhole = (): boolean =>
-      nodes.every((node) => node.ready() && node.map()?.groups.every(({ departing }) => !departing) === true);
+      nodes.every(
+        (node) =>
+          node.status.ready() && node.status.map()?.groups.every(({ departing }) => !departing) === true,
+      );
     await world.until('it is back', isWhole);
-    for (const bucket of FURTHER_BUCKETS) await world.settled(nodes[0]!.createBucket(bucket));
+    for (const bucket of FURTHER_BUCKETS) await world.settled(nodes[0]!.admin.buckets.create(bucket));
     await world.until('all know the buckets', () =>
-      nodes.every((node) => NAMES.every((name) => node.bucketByName(name) !== undefined)),
+      nodes.every((node) => NAMES.every((name) => node.data.bucketByName(name) !== undefined)),
     );
     const load = new Load(world, [nodes[0]!, nodes[2]]);
     const spare = await world.start(3, { ...options, spare: true });
-    await world.until('a spare has joined', () => nodes[0]!.map()?.nodes.length === 4);
-    await world.settled(nodes[0]!.replaceNode('n2', 'n4'));
-    await world.until('it has taken the place of another node', () => nodes[0]!.map()?.nodes.length === 3);
+    await world.until('a spare has joined', () => nodes[0]!.status.map()?.nodes.length === 4);
+    await world.settled(nodes[0]!.admin.nodes.replace('n2', 'n4'));
+    await world.until(
+      'it has taken the place of another node',
+      () => nodes[0]!.status.map()?.nodes.length === 3,
+    );
     world.crash(1);
     // It may have heard that it has left.
     world.failures.delete(1);

@@ -74,7 +74,9 @@ class Load {
 }
 
 function hasMoved(nodes: Iterable<Node>): boolean {
-  return [...nodes].every((node) => node.map()?.moves === undefined && (node.map()?.epoch ?? 0) > 1);
+  return [...nodes].every(
+    (node) => node.status.map()?.moves === undefined && (node.status.map()?.epoch ?? 0) > 1,
+  );
 }
 
 describe('slots that move while the cluster serves', () => {
@@ -83,12 +85,15 @@ describe('slots that move while the cluster serves', () => {
     const nodes = await world.startAll();
     const load = new Load(world, 'load');
     load.start(6);
-    await world.settled(nodes[1]!.moveSlots([{ first: 0, last: LAST_SLOT, group: 2 }]));
+    await world.settled(nodes[1]!.admin.slots.plan([{ first: 0, last: LAST_SLOT, group: 2 }]));
     await world.until('the slots have arrived', () => hasMoved(nodes));
-    await world.settled(nodes[2]!.moveSlots([{ first: 100, last: LAST_SLOT, group: 1 }]));
-    await world.until('some are back', () => hasMoved(nodes) && nodes[0]!.map()?.slotOwners[100] === 1);
+    await world.settled(nodes[2]!.admin.slots.plan([{ first: 100, last: LAST_SLOT, group: 1 }]));
+    await world.until(
+      'some are back',
+      () => hasMoved(nodes) && nodes[0]!.status.map()?.slotOwners[100] === 1,
+    );
     await load.end();
-    expect([99, 100].map((slot) => nodes[0]!.map()?.slotOwners[slot])).toEqual([2, 1]);
+    expect([99, 100].map((slot) => nodes[0]!.status.map()?.slotOwners[slot])).toEqual([2, 1]);
     await requireAll(world, load, nodes);
   });
 
@@ -107,15 +112,15 @@ describe('slots that move while the cluster serves', () => {
         [4, 1],
       ] as const) {
         const asked = nodes[2]!;
-        await world.settled(asked.moveSlots([{ first: last, last, group: to }]));
+        await world.settled(asked.admin.slots.plan([{ first: last, last, group: to }]));
         let parts = 0;
         const stop = watchParts(() => parts++);
         await world.until('half of it is there', () => parts > 5);
         stop();
         world.crash(victim);
-        await world.until('the slot has arrived', () => asked.map()?.moves === undefined);
+        await world.until('the slot has arrived', () => asked.status.map()?.moves === undefined);
         nodes[victim] = await world.start(victim);
-        await world.until('all are back', () => nodes.every((node) => node.ready()));
+        await world.until('all are back', () => nodes.every((node) => node.status.ready()));
       }
       await load.end();
       expect(await world.run(nodes[0]!, ['MGET', ...others])).toEqual(others);
@@ -133,17 +138,17 @@ describe('slots that move while the cluster serves', () => {
     for (const [round, victim] of [0, 1, undefined].entries()) {
       const to = 2 - (round % 2);
       const asked = victim === 2 ? nodes[1]! : nodes[2]!;
-      await world.settled(asked.moveSlots([{ first: 0, last: LAST_SLOT, group: to }]));
-      await world.until('some slots have moved', () => asked.map()?.slotOwners[0] === to);
+      await world.settled(asked.admin.slots.plan([{ first: 0, last: LAST_SLOT, group: to }]));
+      await world.until('some slots have moved', () => asked.status.map()?.slotOwners[0] === to);
       if (victim !== undefined) world.crash(victim);
       let looks = 0;
-      for (; asked.map()?.moves !== undefined; looks++) {
+      for (; asked.status.map()?.moves !== undefined; looks++) {
         expect(await world.run(asked, ['DBSIZE'])).toBe(KEYS.length);
         expect(await scan(world, asked)).toEqual([...KEYS].sort());
       }
       expect(looks).toBeGreaterThan(1);
       if (victim !== undefined) nodes[victim] = await world.start(victim);
-      await world.until('all are back', () => nodes.every((node) => node.ready()));
+      await world.until('all are back', () => nodes.every((node) => node.status.ready()));
     }
     expect(await world.run(nodes[0]!, ['FLUSHDB'])).toBe('+OK');
     expect(await world.run(nodes[1]!, ['KEYS', '*'])).toEqual([]);
@@ -212,8 +217,8 @@ describe('a node that dies while slots move', () => {
     });
     try {
       const slots = { first: 0, last: FEW_SLOTS - 1, group: 2 };
-      await world.settled(nodes[2]!.moveSlots([slots]));
-      const hasArrived = (): boolean => nodes[2]!.map()?.slotOwners[0] === 2;
+      await world.settled(nodes[2]!.admin.slots.plan([slots]));
+      const hasArrived = (): boolean => nodes[2]!.status.map()?.slotOwners[0] === 2;
       await world.until('a node dies, or all is over', () => dying !== undefined || hasArrived());
       if (dying === undefined) return false;
       world.crash(dying);
@@ -221,10 +226,10 @@ describe('a node that dies while slots move', () => {
       await world.until('the slots have arrived', hasArrived);
       expect(await Promise.all(writes)).toEqual(keys.map(() => 2));
       nodes[dying] = await world.start(dying);
-      await world.until('all are back', () => nodes.every((node) => node.ready()));
+      await world.until('all are back', () => nodes.every((node) => node.status.ready()));
       for (const key of keys) {
         const digests = (): Set<number> =>
-          new Set(nodes.map((node) => node.digestOfSlot(slotOf(bytes(key)))));
+          new Set(nodes.map((node) => node.status.digestOfSlot(slotOf(bytes(key)))));
         await world.until('replicas are equal', () => digests().size === 1);
         expect(await world.run(nodes[dying]!, ['GET', key])).toBe('2');
       }
@@ -252,8 +257,8 @@ describe('all members of the receiving group that restart while slots move', () 
     let steps = 0;
     const stop = watchSteps(() => steps++);
     try {
-      await world.settled(nodes[2]!.moveSlots([{ first: 0, last: FEW_SLOTS - 1, group: 2 }]));
-      const hasArrived = (): boolean => nodes[2]!.map()?.slotOwners[0] === 2;
+      await world.settled(nodes[2]!.admin.slots.plan([{ first: 0, last: FEW_SLOTS - 1, group: 2 }]));
+      const hasArrived = (): boolean => nodes[2]!.status.map()?.slotOwners[0] === 2;
       await world.until('the step is reached, or all slots are there', () => steps > step || hasArrived());
       if (steps <= step) return false;
       for (const number of nodes.keys()) world.crash(number);
@@ -289,7 +294,7 @@ async function requireAll(world: NodeWorld, load: Load, nodes: readonly Node[]):
   const sum = [...load.counts.values()].reduce((total, count) => total + count, 0);
   expect(sum).toBe(load.total);
   const digestsOf = (key: string): Set<number> =>
-    new Set(nodes.map((node) => node.digestOfSlot(slotOf(bytes(key)))));
+    new Set(nodes.map((node) => node.status.digestOfSlot(slotOf(bytes(key)))));
   await world.until('replicas are equal', () => KEYS.every((key) => digestsOf(key).size === 1));
   for (const [key, count] of load.counts)
     expect(await world.run(nodes[0]!, ['GET', key])).toBe(String(count));
@@ -301,7 +306,7 @@ test('a member that was away while slots moved fetches them without reporting da
   const warnings: unknown[] = [];
   const logger: Logger = { ...SILENT_LOGGER, warn: (_, message) => void warnings.push(message) };
   const nodes = await world.startAll();
-  const { groups } = nodes[0]!.map()!;
+  const { groups } = nodes[0]!.status.map()!;
   const source = groups.find(({ id }) => id === 1)!;
   const target = groups.find(
     ({ id, members }) => id > 1 && members.some((node) => !source.members.includes(node)),
@@ -311,16 +316,16 @@ test('a member that was away while slots moved fetches them without reporting da
   const slot = slotOf(bytes(KEYS[0]!));
   await world.run(asked, ['SET', KEYS[0]!, 'moved']);
   world.crash(away);
-  await world.settled(asked.moveSlots([{ first: slot, last: slot, group: target.id }]));
+  await world.settled(asked.admin.slots.plan([{ first: slot, last: slot, group: target.id }]));
   await world.until('the slot has arrived', () => hasMoved([asked]));
   const back = await world.start(away, { logger });
   const holder = nodes.find(({ id }) => id !== back.id && target.members.includes(id))!;
   await world.until(
     'it has the slot',
-    () => back.ready() && back.digestOfSlot(slot) === holder.digestOfSlot(slot),
+    () => back.status.ready() && back.status.digestOfSlot(slot) === holder.status.digestOfSlot(slot),
   );
   await world.pass(2000);
-  expect(back.counters()).toMatchObject({ slotsMissing: 0, slotsRepaired: 0 });
+  expect(back.status.counters()).toMatchObject({ slotsMissing: 0, slotsRepaired: 0 });
   expect(warnings.join()).not.toContain('may be failing');
 
   // Damage in the same slot is still reported.
@@ -337,5 +342,5 @@ test('a member that was away while slots moved fetches them without reporting da
       },
   );
   await world.until('it warns', () => warnings.join().includes('may be failing'));
-  expect(back.counters().slotsRepaired).toBe(1);
+  expect(back.status.counters().slotsRepaired).toBe(1);
 });

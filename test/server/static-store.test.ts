@@ -10,7 +10,7 @@ import { BUCKETS, expectAll, httpOf, shardsOn, write } from './support-shards.js
 let restoreLimits = (): void => undefined;
 afterEach(() => restoreLimits());
 
-const appliedOf = (node: Node): number | undefined => node.groupStatus()[0]?.local?.appliedIndex;
+const appliedOf = (node: Node): number | undefined => node.status.groupStatus()[0]?.local?.appliedIndex;
 
 describe('a store of two shards with a replica each', () => {
   const SHARDS = shardsOn([0, 2], [1, 3]);
@@ -38,15 +38,16 @@ describe('a store of two shards with a replica each', () => {
     };
     // A member counts from when it has heard so itself.
     const isMember = (node: Node): boolean =>
-      node.groupStatus()[0]?.local?.voters.includes(`${node.id}@${node.self().incarnation}`) === true;
+      node.status.groupStatus()[0]?.local?.voters.includes(`${node.id}@${node.status.self().incarnation}`) ===
+      true;
     await write(world, nodes[1]!, 0, 20);
     loseDisk(2);
     await write(world, nodes[1]!, 20, 25);
     const replica = await world.start(2, options);
     await world.until('the replica is a member again', () => isMember(replica));
     loseDisk(0);
-    await world.until('its end is known', () => !nodes[1]!.peerConnected('shard0'));
-    expect(await world.settled(nodes[1]!.failover(1))).toBe('shard0-replica1');
+    await world.until('its end is known', () => !nodes[1]!.status.peerConnected('shard0'));
+    expect(await world.settled(nodes[1]!.admin.failovers.order(1))).toBe('shard0-replica1');
     await expectAll(world, nodes[1]!, 25);
     const former = await world.start(0, options);
     await world.until('the former primary is a member again', () => isMember(former));
@@ -54,7 +55,7 @@ describe('a store of two shards with a replica each', () => {
     const all = [former, nodes[1]!, replica, nodes[3]!];
     await world.until(
       'all have the same map',
-      () => new Set(all.map((node) => node.map()!.epoch)).size === 1,
+      () => new Set(all.map((node) => node.status.map()!.epoch)).size === 1,
     );
   });
 
@@ -68,8 +69,13 @@ describe('a store of two shards with a replica each', () => {
     world.machines[0]!.disk.wipe();
     world.contents[0]!.putBack(new SimulatedDiskContents());
     const former = await world.start(0, options);
-    await world.until('the replica leads', () => nodes[1]!.primaryOf(1) === 'shard0-replica1');
-    await world.until('all are ready', () => [former, ...nodes.slice(1)].every((node) => node.ready()));
+    await world.until(
+      'the replica leads',
+      () => nodes[1]!.admin.failovers.primaryOf(1) === 'shard0-replica1',
+    );
+    await world.until('all are ready', () =>
+      [former, ...nodes.slice(1)].every((node) => node.status.ready()),
+    );
     await expectAll(world, nodes[1]!, 20);
     await write(world, former, 20, 25);
     expect(world.failures.size).toBe(0);
@@ -80,9 +86,9 @@ describe('a store of two shards with a replica each', () => {
     const [node] = await world.startAll({ shards: SHARDS, buckets: BUCKETS });
     const bucket = { name: 'more', replication: 'raft', engine: 'memory', ttlMs: 0 } as const;
     const changes: readonly Promise<unknown>[] = [
-      node!.createBucket(bucket),
-      node!.removeNode('shard1'),
-      node!.moveSlots([{ first: 0, last: 0, group: 2 }]),
+      node!.admin.buckets.create(bucket),
+      node!.admin.nodes.remove('shard1'),
+      node!.admin.slots.plan([{ first: 0, last: 0, group: 2 }]),
     ];
     for (const refused of changes) await expect(world.settled(refused)).rejects.toThrow(/shards\.yaml/);
   });
@@ -110,9 +116,12 @@ test('a replica that is away may have most: nobody takes the place of a lost pri
   const behind = await world.start(1, options);
   await world.start(0, options);
   await world.pass(10_000);
-  expect(behind.primaryOf(1)).toBeUndefined();
+  expect(behind.admin.failovers.primaryOf(1)).toBeUndefined();
   await world.start(2, options);
-  await world.until('the one with most leads', () => behind.primaryOf(1) === 'shard0-replica2');
+  await world.until(
+    'the one with most leads',
+    () => behind.admin.failovers.primaryOf(1) === 'shard0-replica2',
+  );
   await expectAll(world, behind, 20);
 });
 
@@ -139,7 +148,7 @@ test('a store of two shards becomes one of four while it is written', async () =
     await world.start(0, { shards: before, buckets: BUCKETS }),
     await world.start(1, { shards: before, buckets: BUCKETS }),
   ];
-  await world.until('they serve', () => nodes.every((node) => node.ready()));
+  await world.until('they serve', () => nodes.every((node) => node.status.ready()));
   await write(world, nodes[0]!, 0, 60);
   // One of the new nodes begins with a copy of the shard whose keys it gets.
   const copy = world.image(0);
@@ -153,23 +162,23 @@ test('a store of two shards becomes one of four while it is written', async () =
     nodes.push(await world.start(number, { shards: after, buckets: BUCKETS, acceptsCopy: true }));
   const moved = [{ ...after[0]!, address: httpOf(3) }, ...after.slice(1)];
   for (const wrong of [moved, after.slice(0, 3), []])
-    await expect(nodes[0]!.reshard(wrong)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
-  await world.settled(nodes[0]!.reshard(after));
+    await expect(nodes[0]!.admin.shards.reshard(wrong)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+  await world.settled(nodes[0]!.admin.shards.reshard(after));
   await write(world, nodes[1]!, 60, 100);
   // The old file still holds.
   world.crash(1);
   nodes[1] = await world.start(1, { shards: before, buckets: BUCKETS });
   await world.until(
     'all slots are at home',
-    () => nodes.every((node) => node.ready() && node.map()!.moves === undefined),
+    () => nodes.every((node) => node.status.ready() && node.status.map()!.moves === undefined),
     300_000,
   );
-  for (const node of nodes) await world.settled(node.clean());
+  for (const node of nodes) await world.settled(node.admin.clean());
   await expectAll(world, nodes[3]!, 100);
   expect(await world.run(nodes[2]!, ['DBSIZE'])).toBe(100);
   world.crash(0);
   const first = await world.start(0, { shards: after, buckets: BUCKETS });
-  await world.until('it serves', () => first.ready());
+  await world.until('it serves', () => first.status.ready());
   await expectAll(world, first, 100);
 });
 
@@ -184,19 +193,22 @@ test.each([
     const before = { shards: shardsOn([0, 1]), buckets: BUCKETS };
     const after = { shards: shardsOn([0, 1], [2, 3]), buckets: BUCKETS };
     const nodes = [await world.start(0, before), await world.start(1, before)];
-    await world.until('they serve', () => nodes.every((node) => node.ready()));
+    await world.until('they serve', () => nodes.every((node) => node.status.ready()));
     await write(world, nodes[0]!, 0, 40);
     const digests = (node: Node): string =>
-      Array.from({ length: 40 }, (__, key) => node.digestOfSlot(slotOf(Buffer.from(`k${key}`)))).join();
+      Array.from({ length: 40 }, (__, key) =>
+        node.status.digestOfSlot(slotOf(Buffer.from(`k${key}`))),
+      ).join();
     await world.until('the replica has all', () => digests(nodes[0]!) === digests(nodes[1]!));
     for (const number of [2, 3]) nodes.push(await world.start(number, after));
     world.crash(replica);
     const other = nodes[2 - primary]!;
-    await world.settled(nodes[0]!.reshard(after.shards));
-    const hasMoved = (): boolean => other.map()?.groups.length === 2 && other.map()!.moves === undefined;
+    await world.settled(nodes[0]!.admin.shards.reshard(after.shards));
+    const hasMoved = (): boolean =>
+      other.status.map()?.groups.length === 2 && other.status.map()!.moves === undefined;
     await world.until('all slots have moved', hasMoved);
     if (replica === 3)
-      await expect(world.settled(nodes[0]!.clean())).rejects.toMatchObject({
+      await expect(world.settled(nodes[0]!.admin.clean())).rejects.toMatchObject({
         code: 'UNREACHABLE',
         message: expect.stringMatching(
           new RegExp(`^all keys have moved to their shards, and 8192 slots .*; ${nodes[3]!.id} is down$`),
@@ -204,15 +216,18 @@ test.each([
       });
     world.crash(primary);
     const named = await world.start(replica, after);
-    await world.until('it knows the store', () => named.map()?.groups.length === 2);
-    await world.until('the end of the other one is known', () => !named.peerConnected(nodes[primary]!.id));
-    expect(await world.settled(named.failover(primary / 2 + 1))).toBe(named.id);
+    await world.until('it knows the store', () => named.status.map()?.groups.length === 2);
+    await world.until(
+      'the end of the other one is known',
+      () => !named.status.peerConnected(nodes[primary]!.id),
+    );
+    expect(await world.settled(named.admin.failovers.order(primary / 2 + 1))).toBe(named.id);
     await expectAll(world, other, 40);
-    await world.until('no key is counted twice', () => named.ready());
+    await world.until('no key is counted twice', () => named.status.ready());
     expect(await world.run(other, ['DBSIZE'])).toBe(40);
     const former = await world.start(primary, after);
-    await world.until('the former primary serves', () => former.ready());
-    for (const node of [former, named, other]) await world.settled(node.clean());
+    await world.until('the former primary serves', () => former.status.ready());
+    for (const node of [former, named, other]) await world.settled(node.admin.clean());
     await expectAll(world, former, 40);
   },
 );
@@ -223,21 +238,21 @@ test('no key is lost with the only node that had it, when its replica knows from
   const before = { shards: shardsOn([0, 1]), buckets: BUCKETS };
   const after = { shards: shardsOn([0, 1], [2, 3]), buckets: BUCKETS };
   const nodes = [await world.start(0, before), await world.start(1, before)];
-  await world.until('they serve', () => nodes.every((node) => node.ready()));
+  await world.until('they serve', () => nodes.every((node) => node.status.ready()));
   await write(world, nodes[0]!, 0, 40);
   for (const number of [2, 3]) nodes.push(await world.start(number, after));
   world.crash(3);
-  await world.settled(nodes[0]!.reshard(after.shards));
+  await world.settled(nodes[0]!.admin.shards.reshard(after.shards));
   const hasMoved = (): boolean =>
-    nodes[2]!.map()?.groups.length === 2 && nodes[2]!.map()!.moves === undefined;
+    nodes[2]!.status.map()?.groups.length === 2 && nodes[2]!.status.map()!.moves === undefined;
   await world.until('all slots have moved', hasMoved);
   await write(world, nodes[0]!, 40, 60);
   const replica = await world.start(3, after);
   const committed = (node: Node): number | undefined =>
-    node.groupStatus().find(({ group }) => group === 2)?.local?.commitIndex;
+    node.status.groupStatus().find(({ group }) => group === 2)?.local?.commitIndex;
   await world.until('it has the log', () => (committed(replica) ?? 0) >= committed(nodes[2]!)!);
   world.crash(2);
-  await world.until('the end of the other one is known', () => !replica.peerConnected(nodes[2]!.id));
-  expect(await world.settled(replica.failover(2))).toBe(replica.id);
+  await world.until('the end of the other one is known', () => !replica.status.peerConnected(nodes[2]!.id));
+  expect(await world.settled(replica.admin.failovers.order(2))).toBe(replica.id);
   await expectAll(world, nodes[0]!, 60);
 });

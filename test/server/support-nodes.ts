@@ -205,7 +205,7 @@ export class NodeWorld {
   async startAll(options: StartOptions = {}): Promise<Node[]> {
     const nodes: Node[] = [];
     for (const [number] of this.machines.entries()) nodes.push(await this.start(number, options));
-    await this.until('all nodes are ready', () => nodes.every((node) => node.ready()));
+    await this.until('all nodes are ready', () => nodes.every((node) => node.status.ready()));
     return nodes;
   }
 
@@ -272,9 +272,9 @@ export class NodeWorld {
   /** Gives a node a command; the reply comes into what this returns. */
   submit(node: Node, words: readonly Word[], options: RunOptions = {}): readonly Reply[] {
     const replies: Reply[] = [];
-    const bucket = node.bucketByName(options.bucket ?? 'default');
+    const bucket = node.data.bucketByName(options.bucket ?? 'default');
     if (bucket === undefined) throw new Error('there is no such bucket');
-    node.submit({
+    node.data.submit({
       definition: command(String(words[0])),
       bucket,
       args: words.slice(1).map(bytes),

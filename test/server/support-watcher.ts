@@ -23,8 +23,8 @@ export class Watcher {
         watcher.failure = error;
       }
     };
-    const bucket = node.bucketByName('default')!;
-    watcher.watch = node.watch(bucket, Buffer.from(prefix), after, () => queueMicrotask(take));
+    const bucket = node.data.bucketByName('default')!;
+    watcher.watch = node.data.watch(bucket, Buffer.from(prefix), after, () => queueMicrotask(take));
     return watcher;
   }
 
@@ -45,5 +45,7 @@ export class Watcher {
 }
 
 export function toPositionText(node: Node, { position }: WatchEvent): string {
-  return new PositionTexts(node.map()!.clusterId, node.bucketByName('default')!.id).write(position);
+  return new PositionTexts(node.status.map()!.clusterId, node.data.bucketByName('default')!.id).write(
+    position,
+  );
 }

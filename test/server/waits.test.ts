@@ -20,9 +20,9 @@ class Client {
   readonly wait: RunningWait | undefined;
 
   constructor(node: Node, [name, ...words]: readonly Word[], bucket = 'default') {
-    this.wait = node.wait({
+    this.wait = node.data.wait({
       definition: command(String(name)),
-      bucket: node.bucketByName(bucket)!,
+      bucket: node.data.bucketByName(bucket)!,
       args: words.map(bytes),
       completion: {
         complete: (reply) => {
@@ -53,7 +53,7 @@ class Scene {
   }
 
   get leader(): Node {
-    const { leader } = this.nodes[0]!.locate(SLOT);
+    const { leader } = this.nodes[0]!.data.locate(SLOT);
     return this.nodes.find(({ id }) => id === leader)!;
   }
 
@@ -78,7 +78,7 @@ class Scene {
   }
 
   get writes(): number {
-    return this.nodes.reduce((sum, node) => sum + node.counters().writes, 0);
+    return this.nodes.reduce((sum, node) => sum + node.status.counters().writes, 0);
   }
 }
 
@@ -177,9 +177,11 @@ describe('clients that wait', () => {
     const scene = await Scene.start();
     const { world, nodes } = scene;
     const clients = await scene.block([nodes[1]!, nodes[1]!]);
-    const group = (nodes[0]!.locate(SLOT).group % 3) + 1;
-    await world.settled(nodes[0]!.moveSlots([{ first: SLOT, last: SLOT, group }]));
-    await world.until('the slot has moved', () => nodes.every((node) => node.locate(SLOT).group === group));
+    const group = (nodes[0]!.data.locate(SLOT).group % 3) + 1;
+    await world.settled(nodes[0]!.admin.slots.plan([{ first: SLOT, last: SLOT, group }]));
+    await world.until('the slot has moved', () =>
+      nodes.every((node) => node.data.locate(SLOT).group === group),
+    );
     await world.run(nodes[2]!, ['RPUSH', KEY, 'a', 'b']);
     expect(await scene.replies(clients)).toEqual(popped('a', 'b'));
   });
@@ -198,10 +200,10 @@ describe('clients that wait', () => {
   test('end when their node stops or their bucket is dropped', async () => {
     const scene = await Scene.start();
     const { world, nodes } = scene;
-    await world.settled(nodes[0]!.createBucket({ ...DEFAULT_BUCKET, name: 'brief' }));
+    await world.settled(nodes[0]!.admin.buckets.create({ ...DEFAULT_BUCKET, name: 'brief' }));
     const dropped = new Client(nodes[0]!, ['BLPOP', KEY, 0], 'brief');
     const stopped = await scene.block([nodes[1]!]);
-    await world.settled(nodes[0]!.dropBucket('brief'));
+    await world.settled(nodes[0]!.admin.buckets.drop('brief'));
     await world.settled(nodes[1]!.stop());
     expect(await scene.replies([dropped, ...stopped])).toEqual([
       expect.stringContaining('the bucket was dropped'),

@@ -37,7 +37,7 @@ class Scene {
     const scene = new Scene(bucket, options);
     const { world } = scene;
     for (const number of [0, 1, 2]) await world.start(number, scene.options);
-    await world.until('all are ready', () => [...world.nodes.values()].every((node) => node.ready()));
+    await world.until('all are ready', () => [...world.nodes.values()].every((node) => node.status.ready()));
     await scene.watchAt(2);
     return scene;
   }
@@ -75,17 +75,17 @@ class Scene {
     this.world.ended(number);
     await whileDown();
     const node = await this.world.start(number, this.options);
-    await this.world.until('it is ready', () => node.ready());
+    await this.world.until('it is ready', () => node.status.ready());
   }
 
   /** Adds a fourth node, while the counters grow. It gets few slots, because each move takes time. */
   async join(): Promise<void> {
     await this.world.start(3, { ...this.options, weight: 0.1 });
     await this.countWhileSlotsMove(2, () => {
-      const { moves, slotOwners } = this.node(2).map()!;
+      const { moves, slotOwners } = this.node(2).status.map()!;
       return moves === undefined && new Set(slotOwners).size === 4;
     });
-    expect(COUNTERS.map((key) => this.node(2).locate(slotOf(Buffer.from(key))).group)).toContain(4);
+    expect(COUNTERS.map((key) => this.node(2).data.locate(slotOf(Buffer.from(key))).group)).toContain(4);
   }
 
   async countWhileSlotsMove(number: number, isDone: () => boolean): Promise<void> {
@@ -131,9 +131,9 @@ describe.each(REPLICATIONS)('a watcher of a %s bucket misses nothing', (replicat
 
   test('when a node joins and leaves', async () => {
     const scene = await Scene.start(bucket);
-    const map = () => scene.node(2).map()!;
+    const map = () => scene.node(2).status.map()!;
     await scene.join();
-    await scene.world.settled(scene.node(2).removeNode('n4'));
+    await scene.world.settled(scene.node(2).admin.nodes.remove('n4'));
     await scene.countWhileSlotsMove(2, () => map().nodes.length === 3 && map().moves === undefined);
     await scene.count(0);
     await scene.expectEveryChange();

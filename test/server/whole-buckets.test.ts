@@ -50,7 +50,7 @@ test.each(['raft', 'quorum'] as const)(
     if (replication === 'quorum') return;
     await run('SET', 'short', 1, 'PX', 10);
     await world.pass(5000);
-    expect(nodes.map((node) => node.counters().expiredKeys)).toEqual([1, 1, 1]);
+    expect(nodes.map((node) => node.status.counters().expiredKeys)).toEqual([1, 1, 1]);
   },
 );
 
@@ -61,5 +61,5 @@ test('evicted keys are counted', async () => {
   await world.pass(1000);
   const evicted = 30 - Number(await run('DBSIZE'));
   expect(evicted).toBeGreaterThan(0);
-  expect(nodes.map((node) => node.counters().evictedKeys)).toEqual([evicted, evicted, evicted]);
+  expect(nodes.map((node) => node.status.counters().evictedKeys)).toEqual([evicted, evicted, evicted]);
 });

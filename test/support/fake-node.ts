@@ -28,7 +28,6 @@ import type { NodeId } from '../../src/protocol/log-core.js';
 import type { GroupStatus } from '../../src/replication/log/group-status.js';
 import type { Obstacle } from '../../src/replication/obstacle.js';
 import type { Request, Route } from '../../src/replication/request.js';
-import type { BackupProgress } from '../../src/server/backup/index.js';
 import { Channels } from '../../src/server/channels/channels.js';
 import type { LevelStatus } from '../../src/server/levels/cluster-level.js';
 import { RateHistory } from '../../src/server/rates/rate-history.js';
@@ -39,12 +38,16 @@ import type { Measure, MoveProgress, RebalancePlan } from '../../src/server/reba
 import { Reports } from '../../src/server/reports.js';
 import { ClientTraffic } from '../../src/server/traffic/client-traffic.js';
 import type {
+  AdminApi,
   BucketChanges,
   BucketSpecification,
+  DataApi,
   DiskStatus,
   MemberStatus,
   NodeCounters,
   NodeServer,
+  NodeState,
+  StatusApi,
 } from '../../src/server/types.js';
 import { checkWatchable } from '../../src/server/watches/index.js';
 import type { Watch } from '../../src/server/watches/watch.js';
@@ -385,8 +388,36 @@ export class FakeNode implements NodeServer {
     raise: () => Promise.resolve({ level: 1, levelBefore: 1 }),
   };
   readonly topology: TopologyName = 'managed';
+  readonly data: DataApi = this;
+  readonly status: StatusApi = this;
+  readonly lifecycle = this;
+  readonly engines = this;
+  readonly loop = { invite: () => {}, runScheduled: () => {} };
+  readonly membership = { states: () => this.members() };
+  readonly peers = { problemOf: (node: string) => this.peerProblem(node) };
+  readonly eventual = { statistics: () => undefined, digestOfSlot: () => 0 };
+  readonly loads = { hottest: () => undefined };
+  readonly admin: AdminApi = {
+    buckets: {
+      create: async (specification) => this.store.create(specification),
+      update: async (name, changes) => this.store.update(name, changes),
+      drop: async (name) => this.store.drop(name),
+    },
+    nodes: { remove: (id) => this.removeNode(id), replace: (id, by) => this.replaceNode(id, by) },
+    slots: {
+      plan: (owners, epoch) => this.moveSlots(owners, epoch),
+      pause: (paused) => this.pauseMoves(paused),
+    },
+    users: { set: (user) => this.setUser(user), remove: (names) => this.removeUsers(names) },
+    shards: { reshard: (shards) => this.reshard(shards) },
+    level: this.level,
+    rebalancer: this,
+    failovers: { primaryOf: () => undefined, order: () => this.failover() },
+    backups: { make: () => this.backup(), running: [] },
+    clean: async () => {},
+  };
   readonly channels: Channels;
-  readonly scriptNode: NodeServer['scriptNode'] = { info: undefined };
+  readonly scriptNode: DataApi['scriptNode'] = { info: undefined };
   readonly traffic = new ClientTraffic();
   readonly reports = reportsAlone();
   readonly rates: RateHistory = new RateHistory(this);
@@ -399,7 +430,7 @@ export class FakeNode implements NodeServer {
   /** What nodes say of slots. */
   slotReports: readonly SlotReport[] = [];
   slotOwners: Uint16Array;
-  phase: ReturnType<NodeServer['state']> = { phase: 'serving', reason: 'serving' };
+  phase: NodeState = { phase: 'serving', reason: 'serving' };
   /** What it knows of users while it starts. */
   firstUsers: KnownUsers = 'none yet';
   /** Leader of each group; absent: none is known. */
@@ -483,7 +514,7 @@ export class FakeNode implements NodeServer {
     return this.nodes.find((node) => node.id === this.id) ?? describeNode(this.id);
   }
 
-  state(): ReturnType<NodeServer['state']> {
+  state(): NodeState {
     return this.phase;
   }
 
@@ -500,14 +531,8 @@ export class FakeNode implements NodeServer {
     ];
   }
 
-  beginSubmitted(): void {}
-
   backup(): AsyncGenerator<Buffer, void, undefined> {
     throw new QuoinError('NOT_SUPPORTED', 'a fake node makes no backups');
-  }
-
-  backups(): readonly BackupProgress[] {
-    return [];
   }
 
   watch(bucket: BucketDescription, prefix: Buffer, after: string | undefined, onEvents: () => void): Watch {
@@ -519,8 +544,6 @@ export class FakeNode implements NodeServer {
   wait(request: Request, route: Route = this): undefined {
     route.submit(request);
   }
-
-  invite(): void {}
 
   watchTicks(): void {}
 
@@ -642,10 +665,6 @@ export class FakeNode implements NodeServer {
     return this.store.nowMs();
   }
 
-  eventualStatistics(): undefined {
-    return undefined;
-  }
-
   members(): readonly MemberStatus[] {
     return (this.map()?.nodes ?? []).map(({ id }) => ({
       id,
@@ -655,12 +674,6 @@ export class FakeNode implements NodeServer {
       load: undefined,
     }));
   }
-
-  eventualDigestOfSlot(_slot: number): number {
-    return 0;
-  }
-
-  hottestSlot(): undefined {}
 
   peerProblem(node: string): string | undefined {
     return this.peerConnected(node) ? undefined : `${node}: nothing listens there`;
@@ -725,7 +738,7 @@ export class FakeNode implements NodeServer {
     return { state: 'ample', freeBytes: 2 ** 40, totalBytes: 2 ** 41 };
   }
 
-  moveProgress(): MoveProgress {
+  get progress(): MoveProgress {
     const meter = new ProgressMeter();
     const map = this.map();
     if (map !== undefined) meter.follow(map, 0);
@@ -738,16 +751,8 @@ export class FakeNode implements NodeServer {
     return true;
   }
 
-  primaryOf(): NodeId | undefined {
-    return undefined;
-  }
-
   async failover(): Promise<NodeId> {
     throw new QuoinError('NOT_SUPPORTED', 'no bucket of this cluster has primary replication');
-  }
-
-  async clean(): Promise<void> {
-    // It holds what it is given.
   }
 
   async reshard(_shards: readonly ShardDescription[]): Promise<ClusterMap> {
@@ -757,18 +762,6 @@ export class FakeNode implements NodeServer {
   async pauseMoves(paused: boolean): Promise<readonly SlotMovement[]> {
     this.movesPausedSince = paused ? 1 : undefined;
     return this.moves ?? [];
-  }
-
-  async createBucket(specification: BucketSpecification): Promise<BucketDescription> {
-    return this.store.create(specification);
-  }
-
-  async updateBucket(name: string, changes: BucketChanges): Promise<BucketDescription> {
-    return this.store.update(name, changes);
-  }
-
-  async dropBucket(name: string): Promise<void> {
-    this.store.drop(name);
   }
 
   async waitForReplicas(_slot: number, _replicas: number, _timeoutMs: number): Promise<number> {

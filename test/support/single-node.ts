@@ -19,7 +19,7 @@ export async function startSingleNode(sections: object = {}): Promise<ServedNode
     listen: { resp: `127.0.0.1:${port}`, http: `127.0.0.1:${port + 1000}`, grpc: `127.0.0.1:${port + 2000}` },
   };
   const served = await serveNode(parseConfiguration(JSON.stringify(configuration), 'test'));
-  await waitFor('the node to be ready', READY_MS, () => served.node.ready() || undefined);
+  await waitFor('the node to be ready', READY_MS, () => served.node.status.ready() || undefined);
   return {
     ...served,
     async stop() {

@@ -90,10 +90,10 @@ export async function editUser(
   if (!isUserName(name))
     throw new QuoinError('WRONG_ARGUMENTS', "Usernames can't contain spaces or null characters");
   for (let attempt = 1; ; attempt++) {
-    const before = allUsers(node.map()?.users).find((user) => user.name === name) ?? newUser(name);
+    const before = allUsers(node.status.map()?.users).find((user) => user.name === name) ?? newUser(name);
     const after = await applyRules(before, words);
     try {
-      return await node.setUser(after);
+      return await node.admin.users.set(after);
     } catch (error) {
       const isOvertaken = error instanceof QuoinError && error.code === 'CONDITION_FAILED';
       if (!isOvertaken || attempt === MOST_ATTEMPTS) throw error;

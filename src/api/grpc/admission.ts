@@ -90,7 +90,7 @@ export class GrpcAdmission {
   };
 
   #count({ kind }: AdmittedMethod, durationMs: number, { code, metadata }: EndOfCall): void {
-    const traffic = this.#node?.()?.traffic.grpc;
+    const traffic = this.#node?.()?.status.traffic.grpc;
     if (traffic === undefined) return;
     if (kind !== undefined) traffic[kind].add(durationMs);
     if (code !== status.OK) traffic.fail(errorCodeOf(metadata));

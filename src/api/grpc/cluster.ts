@@ -55,40 +55,40 @@ function nodeMessage(node: NodeServer, description: NodeDescription): Message {
   const isSelf = id === node.id;
   return {
     ...{ id, resp, http, grpc, roles, zone, weight, leaving, spare },
-    version: node.level.releaseOf(id)?.version ?? '',
-    connected: isSelf || node.peerConnected(id),
-    problem: isSelf ? '' : (node.peerProblem(id) ?? ''),
+    version: node.status.level.releaseOf(id)?.version ?? '',
+    connected: isSelf || node.status.peerConnected(id),
+    problem: isSelf ? '' : (node.status.peers.problemOf(id) ?? ''),
   };
 }
 
 function groupMessages(node: NodeServer): Message[] {
-  const map = node.map();
+  const map = node.status.map();
   const owned = map === undefined ? [] : ownedRanges(map.slotOwners);
-  return node.groupStatus().map((status) => {
+  return node.status.groupStatus().map((status) => {
     const { group: id, members, leader = '' } = status;
     const { loggers = [], departing = [] } = map?.groups.find((described) => described.id === id) ?? {};
     const slots = owned.filter(({ group }) => group === id).map(({ first, last }) => ({ first, last }));
-    const primary = node.primaryOf(id) ?? '';
+    const primary = node.admin.failovers.primaryOf(id) ?? '';
     return { id, leader, members, loggers, departing, slots, lag: lagOf(status) ?? {}, primary };
   });
 }
 
 function statusMessage(node: NodeServer): Message {
-  const map = node.map();
-  const { phase, reason } = node.state();
+  const map = node.status.map();
+  const { phase, reason } = node.status.state();
   return {
     clusterName: map?.clusterName ?? '',
     epoch: map?.epoch ?? 0,
     self: node.id,
     version: node.version,
-    level: map === undefined ? 0 : node.level.inUse,
+    level: map === undefined ? 0 : node.status.level.inUse,
     phase,
     reason,
-    ready: node.ready(),
-    nodes: (map?.nodes ?? [node.self()]).map((description) => nodeMessage(node, description)),
+    ready: node.status.ready(),
+    nodes: (map?.nodes ?? [node.status.self()]).map((description) => nodeMessage(node, description)),
     groups: groupMessages(node),
     moves: (map?.moves ?? []).map(moveMessage),
-    progress: node.moveProgress(),
+    progress: node.admin.rebalancer.progress,
   };
 }
 
@@ -105,8 +105,8 @@ const shardsMessage = ({ shards, isResharding }: ShardsView): Message => ({
 });
 
 function planMessage(node: NodeServer, { add, addLog, remove }: PlanRequest): Message {
-  const map = node.map();
-  const { phase, reason } = node.state();
+  const map = node.status.map();
+  const { phase, reason } = node.status.state();
   if (map === undefined) throw new QuoinError(codeOfPhase(phase), reason);
   const plan = planMembership(map, { add: add.map(withWeight), addLog: addLog.map(withWeight), remove });
   const { slots, movedSlotCount, members, loggers } = plan;
@@ -119,35 +119,37 @@ export const CLUSTER_METHODS: GrpcMethods = {
   Remove: unary(
     'quoin.cluster|remove',
     async ({ node }, { id, down }: { readonly id: string; readonly down: boolean }) => {
-      await node.removeNode(id, down);
+      await node.admin.nodes.remove(id, down);
       return {};
     },
   ),
   Replace: unary('quoin.cluster|replace', async ({ node }, { id, by, down }: ReplaceRequest) => {
-    await node.replaceNode(id, by, down);
+    await node.admin.nodes.replace(id, by, down);
     return {};
   }),
   MoveSlots: unary('quoin.cluster|move', async ({ node }, { slots, toGroup }: MoveRequest) => {
     if (slots === undefined) throw new QuoinError('WRONG_ARGUMENTS', 'slots must say which slots move');
     const { first, last } = slots;
-    const moves = await node.moveSlots([{ first, last, group: toGroup }]);
+    const moves = await node.admin.slots.plan([{ first, last, group: toGroup }]);
     return { moves: moves.map(moveMessage) };
   }),
   Rebalance: unary('quoin.cluster|rebalance', async ({ node }, { by, dryRun }: RebalanceRequest) => {
     const measure = MEASURES[by];
     if (measure === undefined) throw new QuoinError('WRONG_ARGUMENTS', `by has no value ${by}`);
-    const { moves, movedSlotCount, movedBytes } = await node.rebalance(measure, dryRun);
+    const { moves, movedSlotCount, movedBytes } = await node.admin.rebalancer.rebalance(measure, dryRun);
     return { moves: moves.map(transferMessage), movedSlots: movedSlotCount, movedBytes };
   }),
-  RaiseLevel: unary('quoin.cluster|raise-level', async ({ node }) => ({ ...(await node.level.raise()) })),
+  RaiseLevel: unary('quoin.cluster|raise-level', async ({ node }) => ({
+    ...(await node.admin.level.raise()),
+  })),
   PauseMoves: unary('quoin.cluster|pause', async ({ node }, { paused }: { readonly paused: boolean }) => {
-    await node.pauseMoves(paused);
+    await node.admin.slots.pause(paused);
     return {};
   }),
   Failover: unary(
     'quoin.cluster|failover',
     async ({ node }, { group, to }: { readonly group: number; readonly to: string }) => ({
-      primary: await node.failover(group, to === '' ? undefined : to),
+      primary: await node.admin.failovers.order(group, to === '' ? undefined : to),
     }),
   ),
   Shards: unary(ANY_USER, ({ node }) => shardsMessage(shardsSeenBy(node))),

@@ -39,7 +39,7 @@ export class GrpcGateway {
 
   /** Undefined while there is no node. */
   get traffic(): ServerTraffic | undefined {
-    return this.#options.node()?.traffic.grpc;
+    return this.#options.node()?.status.traffic.grpc;
   }
 
   /** Throws STARTING until the node has recovered. */
@@ -51,7 +51,7 @@ export class GrpcGateway {
 
   get isReady(): boolean {
     const node = this.#options.node();
-    return node?.ready() === true && !node.isLeaving;
+    return node?.status.ready() === true && !node.status.lifecycle.isLeaving;
   }
 
   for(caller: Caller | undefined): GrpcGateway {

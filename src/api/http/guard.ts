@@ -63,7 +63,9 @@ export function guardRequests(
     ),
   );
   const isNodeName = (host: string): boolean =>
-    (gateway.node.map()?.nodes ?? [gateway.node.self()]).some(({ http }) => splitAddress(http).host === host);
+    (gateway.node.status.map()?.nodes ?? [gateway.node.status.self()]).some(
+      ({ http }) => splitAddress(http).host === host,
+    );
 
   const checkCaller = (request: FastifyRequest, route: Route, caller: Caller): void => {
     const { needs } = route;

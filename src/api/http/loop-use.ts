@@ -9,7 +9,7 @@ export class LoopUse {
   #since = performance.eventLoopUtilization();
 
   constructor(node: NodeServer) {
-    node.watchTicks(() => {
+    node.status.lifecycle.watchTicks(() => {
       const { active, idle, utilization } = performance.eventLoopUtilization(this.#since);
       if (active + idle < SAMPLE_MS) return;
       this.share = utilization;

@@ -47,7 +47,7 @@ function ownPartOf(gateway: HttpGateway): JsonObject {
     ...{ buckets: undefined, moves: undefined, ring: undefined },
     nodes: peers.map(({ id, problem }) => ({ id, problem })),
     groups: replicas.map(({ id, leader, local, lag, logs }) => ({ id, leader, local, lag, logs })),
-    backups: gateway.node.backups(),
+    backups: gateway.node.admin.backups.running,
   };
 }
 
@@ -63,18 +63,18 @@ function viewFrom(part: JsonObject, map: JsonObject): JsonObject {
 }
 
 function ratesOf({ node }: HttpGateway, from: number): JsonObject {
-  const { startedAtMs, memoryBytes, dataBytes } = node.counters();
-  const { resp, http, grpc } = node.traffic;
+  const { startedAtMs, memoryBytes, dataBytes } = node.status.counters();
+  const { resp, http, grpc } = node.status.traffic;
   return {
-    steps: node.rates.from(from),
-    buckets: [...node.rates.latestBuckets].map(([id, { reads, writes }]) => ({ id, reads, writes })),
+    steps: node.status.rates.from(from),
+    buckets: [...node.status.rates.latestBuckets].map(([id, { reads, writes }]) => ({ id, reads, writes })),
     figures: {
       version: node.version,
       startedAtMs,
       memoryBytes,
       rssBytes: process.memoryUsage.rss(),
       dataBytes,
-      disk: node.disk(),
+      disk: node.status.disk(),
       connections: resp.openConnections + http.openConnections + grpc.openConnections,
     },
   };
@@ -101,7 +101,7 @@ function listSlowCommands({ node, resp }: HttpGateway): SlowCommand[] {
 function reportOf(gateway: HttpGateway, question: JsonObject): JsonObject {
   if (question.about === 'status') return ownPartOf(gateway);
   if (question.about === 'bucketBytes')
-    return { bucketBytes: Object.fromEntries(gateway.node.bucketBytes()) };
+    return { bucketBytes: Object.fromEntries(gateway.node.status.engines.bucketBytes()) };
   if (question.about === 'slowLog') return { slowLog: listSlowCommands(gateway) };
   return question.about === 'rates' ? ratesOf(gateway, Number(question.from)) : {};
 }
@@ -112,7 +112,7 @@ export class ClusterOverview {
 
   constructor(gateway: HttpGateway) {
     this.#gateway = gateway;
-    gateway.node.reports.write = (about) =>
+    gateway.node.status.reports.write = (about) =>
       JSON.stringify(reportOf(gateway, asObject(JSON.parse(about) as unknown)));
   }
 
@@ -123,7 +123,7 @@ export class ClusterOverview {
 
   /** Returns the client request rates of all nodes since `afterMs`, for at most the last hour. */
   rates(afterMs: number): Promise<JsonObject> {
-    const nowMs = this.#gateway.node.clusterTimeMs();
+    const nowMs = this.#gateway.node.status.clusterTimeMs();
     const end = Math.floor((nowMs - SETTLED_MS) / STEP_MS);
     const from = Math.max(end - KEPT_STEPS + 1, Math.floor(afterMs / STEP_MS));
     return this.#share(`rates ${from}`, () => this.#gatherRates(from, end));
@@ -149,7 +149,7 @@ export class ClusterOverview {
       return {
         commands: commands.sort((left, right) => right.atMs - left.atMs).slice(0, MAX_SLOW_COMMANDS),
         thresholdMs: (resp?.slowLog.thresholdMicros ?? -1000) / 1000,
-        missingNodes: (node.map()?.nodes ?? [])
+        missingNodes: (node.status.map()?.nodes ?? [])
           .map(({ id }) => id)
           .filter((id) => reports.get(id)?.slowLog === undefined),
       } satisfies SlowCommands;
@@ -170,7 +170,7 @@ export class ClusterOverview {
   /** The reports of all nodes that answer, this one first. */
   async #ask(question: Question): Promise<ReadonlyMap<NodeId, JsonObject>> {
     const { node } = this.#gateway;
-    const answers = await node.reports.ask(JSON.stringify(question));
+    const answers = await node.status.reports.ask(JSON.stringify(question));
     return new Map([
       [node.id, reportOf(this.#gateway, question)],
       ...[...answers].map(([id, text]) => [id, asObject(JSON.parse(text) as unknown)] as const),
@@ -217,7 +217,7 @@ export class ClusterOverview {
       ...sum.series,
       nodes,
       buckets: [...buckets].flatMap(([id, rates]) => {
-        const name = node.bucketById(id)?.name;
+        const name = node.data.bucketById(id)?.name;
         return name === undefined ? [] : [{ name, ...rates }];
       }),
     };

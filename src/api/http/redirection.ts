@@ -44,8 +44,8 @@ export function redirectionOf(
   if (headers.authorization !== undefined) return undefined;
   // In eventual buckets keys have no leader.
   if (!replicationOf(bucket).linearizable) return undefined;
-  const { leader } = node.locate(placesOf(bucket).slotOf(key), bucket);
-  const known = leader === node.id ? undefined : node.map()?.nodes.find(({ id }) => id === leader);
+  const { leader } = node.data.locate(placesOf(bucket).slotOf(key), bucket);
+  const known = leader === node.id ? undefined : node.status.map()?.nodes.find(({ id }) => id === leader);
   if (known === undefined || !known.roles.includes('coordinator')) return undefined;
   return `${protocol}://${known.http}${withoutRedirect(originForm(originalUrl))}`;
 }

@@ -111,7 +111,7 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
           keepAliveTimeout: Math.min(IDLE_TIMEOUT_MS, options.limits?.idleTimeoutMs ?? IDLE_TIMEOUT_MS),
         },
         handler,
-        { ...options, headerBytesOf, traffic: gateway.node.traffic.http },
+        { ...options, headerBytesOf, traffic: gateway.node.status.traffic.http },
       ),
   });
   server.removeAllContentTypeParsers();
@@ -152,7 +152,7 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
   server.addHook('onResponse', async (request, reply) => {
     const { url = 'none', config } = request.routeOptions;
     gateway.metrics.observe(request.method, url, reply.statusCode, reply.elapsedTime);
-    if (config.route !== undefined) countRequest(gateway.node.traffic.http, config.route, reply);
+    if (config.route !== undefined) countRequest(gateway.node.status.traffic.http, config.route, reply);
   });
 
   const refuseOtherMethods = refusesOtherMethods(server);
@@ -202,7 +202,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     security: options.security,
     resp: options.resp,
     metrics: createMetrics({ node: options.node, security: options.security }),
-    access: options.access ?? new AccessControl(() => options.node.users()),
+    access: options.access ?? new AccessControl(() => options.node.status.users()),
   };
   // Create the overview now, so that it serves report requests from other nodes from the start.
   overviewOf(gateway);

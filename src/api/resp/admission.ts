@@ -63,7 +63,7 @@ export function queueCommand(
   if (entry.name === 'auth' && server.access.hasUsers) return NOT_IN_TRANSACTION;
   const { data } = entry;
   if (data === flushdb && placesOf(client.bucket).areTogether) {
-    const level = server.node.level.inUse;
+    const level = server.node.status.level.inUse;
     if (level < levelOf(quoinRemoveAll)) return levelTooLow({ ...quoinRemoveAll, name: data.name }, level);
     return transaction.add(client.bucket, entry, args, sizeBytes);
   }

@@ -31,7 +31,7 @@ export const BAD_TOKEN = invalidArgument('TOKEN must be the number that a lock h
 export function findBucket(name: Buffer | undefined, server: ServerState): BucketDescription | ErrorReply {
   const text = name === undefined ? '' : name.toString('latin1');
   return (
-    server.node.bucketByName(text) ??
+    server.node.data.bucketByName(text) ??
     ErrorReply.of('UNKNOWN_BUCKET', `no bucket '${quotedWord(name ?? EMPTY)}'`)
   );
 }

@@ -84,7 +84,7 @@ export class ClientWait implements Completion, Route, WaitingCommand {
   /** Sends an attempt of the command to the store. */
   submit(request: Request): void {
     this.#withCurrentRights(() => {
-      if (this.#failure === undefined) this.#server.node.submit(request);
+      if (this.#failure === undefined) this.#server.node.data.submit(request);
       else request.completion.complete(this.#failure);
     });
   }
@@ -102,7 +102,7 @@ export class ClientWait implements Completion, Route, WaitingCommand {
       access.follow();
       then();
     };
-    const held = node.channels.mapBarrier.wait();
+    const held = node.data.channels.mapBarrier.wait();
     if (held === undefined) proceed();
     else void held.then(proceed);
   }

@@ -86,7 +86,7 @@ function rangesByGroup(map: ClusterMap, { slot }: BucketDescription): Map<number
 
 /** All groups that hold keys of this bucket, in the order of their first slot. */
 export function shardsOf(node: NodeServer, bucket: BucketDescription): Shard[] {
-  const map = node.map();
+  const map = node.status.map();
   if (map === undefined) return [];
   const nodes = new Map(map.nodes.map((one) => [one.id, one]));
   const shards: (Omit<Shard, 'replicas'> & { readonly members: readonly NodeDescription[] })[] = [];
@@ -99,10 +99,10 @@ export function shardsOf(node: NodeServer, bucket: BucketDescription): Shard[] {
       shards.length,
     );
     const { leader } =
-      bucket.slot === undefined ? node.locate(ranges[0]!.first) : node.locate(bucket.slot, bucket);
+      bucket.slot === undefined ? node.data.locate(ranges[0]!.first) : node.data.locate(bucket.slot, bucket);
     const master =
       members.find((one) => one.id === leader) ??
-      members.find((one) => node.peerConnected(one.id)) ??
+      members.find((one) => node.status.peerConnected(one.id)) ??
       members[0];
     if (master === undefined) continue;
     shards.push({ group, ranges, master, members, led: leader !== undefined });
@@ -125,7 +125,7 @@ export interface NodeLine {
 
 /** `CLUSTER NODES`: a line for each node, for clients of this bucket. */
 export function nodeLines(node: NodeServer, bucket: BucketDescription): NodeLine[] {
-  const map = node.map();
+  const map = node.status.map();
   if (map === undefined) return [];
   const shards = shardsOf(node, bucket);
   return map.nodes.map((one) => {
@@ -133,7 +133,7 @@ export function nodeLines(node: NodeServer, bucket: BucketDescription): NodeLine
     const followed = shards.find((shard) => shard.replicas.includes(one));
     const isMaster = led.length > 0 || followed === undefined;
     const isSelf = one.id === node.id;
-    const connected = isSelf || node.peerConnected(one.id);
+    const connected = isSelf || node.status.peerConnected(one.id);
     let flags = isSelf ? 'myself,' : '';
     flags += isMaster ? 'master' : 'slave';
     if (!connected) flags += ',fail?';
@@ -152,7 +152,7 @@ export function nodeLines(node: NodeServer, bucket: BucketDescription): NodeLine
 
 /** `CLUSTER INFO`, for clients of this bucket. */
 export function clusterInfo(node: NodeServer, bucket: BucketDescription): string {
-  const map = node.map();
+  const map = node.status.map();
   const shards = shardsOf(node, bucket);
   const slotsOf = (some: readonly Shard[]): number =>
     some.reduce(
@@ -161,7 +161,7 @@ export function clusterInfo(node: NodeServer, bucket: BucketDescription): string
     );
   const ok = slotsOf(shards.filter((shard) => shard.led));
   const assigned = slotsOf(shards);
-  const { framesSent, framesReceived } = node.counters();
+  const { framesSent, framesReceived } = node.status.counters();
   const lines = [
     `cluster_state:${ok === SLOT_COUNT ? 'ok' : 'fail'}`,
     `cluster_slots_assigned:${assigned}`,

@@ -7,7 +7,7 @@
  *   #readRequests    the parser finds the next request in it
  *   #carryOut        the command table finds `SET`; arity, login and rights are checked
  *   #toStore         syntax and keys are checked
- *   submit           the request is appended to the unanswered ones and goes to `NodeServer.submit`
+ *   submit           the request is appended to the unanswered ones and goes to `DataApi.submit`
  *   completed        the node has replied
  *   flush            at the end of the loop iteration, all replies that are ready are written at once
  *
@@ -214,8 +214,8 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       }
       this.#refreshBucket();
     }
-    if (entry.data?.level !== undefined && entry.data.level > server.node.level.inUse) {
-      this.#reject(entry, args, levelTooLow(entry.data, server.node.level.inUse));
+    if (entry.data?.level !== undefined && entry.data.level > server.node.status.level.inUse) {
+      this.#reject(entry, args, levelTooLow(entry.data, server.node.status.level.inUse));
       return;
     }
     if (session.failedSelect !== undefined) server.failedSelects.noteCommand(session, entry);
@@ -284,7 +284,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     const request = this.#requestOf(definition, args, 'linearizable', wait);
     if (isWrite) this.pendingWrites++;
     session.wait = wait;
-    wait.running = this.#server.node.wait(request, wait);
+    wait.running = this.#server.node.data.wait(request, wait);
     if (this.#inputEnded) wait.inputEnded();
   }
 
@@ -310,7 +310,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.#replies.append(request);
     if (request.isWrite) this.pendingWrites++;
     this.session.tracking?.submitted(request.bucket, definition, args);
-    this.#server.node.submit(request);
+    this.#server.node.data.submit(request);
   }
 
   completed(pending: PendingReply): void {
@@ -386,7 +386,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   /** Takes the bucket's current description, which may have changed with the cluster map. */
   #refreshBucket(): void {
     const { session } = this;
-    const bucket = this.#server.node.bucketById(session.bucket.id);
+    const bucket = this.#server.node.data.bucketById(session.bucket.id);
     if (bucket !== undefined) session.bucket = bucket;
   }
 
@@ -557,7 +557,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     consistency: ReadConsistency = 'linearizable',
   ): Promise<Reply> {
     return new Promise((resolve) => {
-      this.#server.node.submit(this.#requestOf(definition, args, consistency, { complete: resolve }));
+      this.#server.node.data.submit(this.#requestOf(definition, args, consistency, { complete: resolve }));
     });
   }
 

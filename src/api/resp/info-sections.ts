@@ -36,7 +36,7 @@ function formatBytes(bytes: number): string {
 function aboutServer(server: ServerState): InfoSection {
   const { node } = server;
   const uptimeSeconds = Math.floor((performance.now() - server.startedAtMs) / 1000);
-  const self = node.self();
+  const self = node.status.self();
   return {
     title: 'Server',
     rows: [
@@ -46,7 +46,7 @@ function aboutServer(server: ServerState): InfoSection {
       ['quoin_node_id', node.id],
       ['quoin_http_address', self.http],
       ['quoin_grpc_address', self.grpc],
-      ['quoin_phase', node.state().phase],
+      ['quoin_phase', node.status.state().phase],
       ['os', `${platform()} ${release()} ${arch()}`],
       ['arch_bits', 64],
       ['node_version', process.versions.node],
@@ -81,7 +81,7 @@ function clients(server: ServerState): InfoSection {
 function memory(server: ServerState): InfoSection {
   const { rss, heapUsed, heapTotal, arrayBuffers } = process.memoryUsage();
   const peak = process.resourceUsage().maxRSS * 1024;
-  const { memoryBytes, dataBytes } = server.node.counters();
+  const { memoryBytes, dataBytes } = server.node.status.counters();
   return {
     title: 'Memory',
     rows: [
@@ -106,15 +106,15 @@ function memory(server: ServerState): InfoSection {
 
 function persistence(server: ServerState): InfoSection {
   const { node } = server;
-  const { logBytes, logSyncs, logSyncMs } = node.counters();
+  const { logBytes, logSyncs, logSyncMs } = node.status.counters();
   return {
     title: 'Persistence',
     rows: [
-      ['loading', node.state().phase === 'starting' ? 1 : 0],
+      ['loading', node.status.state().phase === 'starting' ? 1 : 0],
       ['async_loading', 0],
       ['aof_enabled', 1],
       ['aof_current_size', logBytes],
-      ['aof_last_write_status', node.state().phase === 'failed' ? 'err' : 'ok'],
+      ['aof_last_write_status', node.status.state().phase === 'failed' ? 'err' : 'ok'],
       ['rdb_bgsave_in_progress', 0],
       ['rdb_last_bgsave_status', 'ok'],
       ['quoin_log_syncs', logSyncs],
@@ -124,9 +124,9 @@ function persistence(server: ServerState): InfoSection {
 }
 
 function stats(server: ServerState): InfoSection {
-  const counters = server.node.counters();
+  const counters = server.node.status.counters();
   const { expiredKeys, evictedKeys } = server.countRemovals(counters);
-  const { subscriptions } = server.node.channels;
+  const { subscriptions } = server.node.data.channels;
   return {
     title: 'Stats',
     rows: [
@@ -162,8 +162,8 @@ function stats(server: ServerState): InfoSection {
 
 function replication(server: ServerState): InfoSection {
   const { node } = server;
-  const nodes = new Map((node.map()?.nodes ?? []).map((one) => [one.id, one]));
-  const groups = node.groupStatus().filter((group) => group.local !== undefined);
+  const nodes = new Map((node.status.map()?.nodes ?? []).map((one) => [one.id, one]));
+  const groups = node.status.groupStatus().filter((group) => group.local !== undefined);
   const led = groups.filter((group) => group.leader === node.id);
   const followed = groups.find((group) => group.leader !== undefined && group.leader !== node.id);
   const leader = followed?.leader === undefined ? undefined : nodes.get(followed.leader);
@@ -174,7 +174,7 @@ function replication(server: ServerState): InfoSection {
       ['role', 'slave'],
       ['master_host', host],
       ['master_port', port],
-      ['master_link_status', node.peerConnected(leader.id) ? 'up' : 'down'],
+      ['master_link_status', node.status.peerConnected(leader.id) ? 'up' : 'down'],
       ['slave_repl_offset', followed?.local?.appliedIndex ?? 0],
       ['slave_read_only', 1],
     );
@@ -182,14 +182,14 @@ function replication(server: ServerState): InfoSection {
     const followers = new Set(led.flatMap((group) => group.members.filter((id) => id !== node.id)));
     rows.push(
       ['role', 'master'],
-      ['connected_slaves', [...followers].filter((id) => node.peerConnected(id)).length],
+      ['connected_slaves', [...followers].filter((id) => node.status.peerConnected(id)).length],
     );
     let index = 0;
     for (const id of followers) {
       const one = nodes.get(id);
       if (one === undefined) continue;
       const offset = led.reduce((sum, group) => sum + (group.local?.matchIndexes[id] ?? 0), 0);
-      const state = node.peerConnected(id) ? 'online' : 'wait';
+      const state = node.status.peerConnected(id) ? 'online' : 'wait';
       const { host, port } = splitAddress(one.resp);
       rows.push([`slave${index++}`, `ip=${host},port=${port},state=${state},offset=${offset},lag=0`]);
     }
@@ -240,7 +240,7 @@ function errorstats({ replies }: ServerState): InfoSection {
 }
 
 function cluster(server: ServerState): InfoSection {
-  const map = server.node.map();
+  const map = server.node.status.map();
   return {
     title: 'Cluster',
     rows: [
@@ -254,7 +254,7 @@ function cluster(server: ServerState): InfoSection {
 
 /** Lists buckets by the id that SELECT accepts. Keys are counted for the buckets that the user may use, and not for scripts. */
 function keyspace(server: ServerState, rights: Rights | undefined): InfoSection {
-  const buckets = server.node.map()?.buckets ?? [];
+  const buckets = server.node.status.map()?.buckets ?? [];
   const rows: Row[] = [];
   for (const { id, name } of buckets) {
     const { keys = 0, expires = 0, averageTtlMs = 0 } = server.keyCounter.find(id) ?? {};

@@ -44,7 +44,7 @@ export class KeyCounter {
     const { endMs, writes } = this.#last;
     const nowMs = performance.now();
     if (nowMs < this.#throttledUntilMs) return true;
-    return nowMs - endMs < MAX_AGE_MS && writes === this.#node.counters().writes;
+    return nowMs - endMs < MAX_AGE_MS && writes === this.#node.status.counters().writes;
   }
 
   /** Resolves after a count that began no earlier than this call. Never rejects. */
@@ -64,11 +64,11 @@ export class KeyCounter {
 
   async #countAll(): Promise<void> {
     const node = this.#node;
-    const map = node.map();
+    const map = node.status.map();
     if (map === undefined) return;
-    for (const id of this.#counts.keys()) if (node.bucketById(id) === undefined) this.#counts.delete(id);
+    for (const id of this.#counts.keys()) if (node.data.bucketById(id) === undefined) this.#counts.delete(id);
     const startMs = performance.now();
-    const { writes } = node.counters();
+    const { writes } = node.status.counters();
     const counting = map.buckets
       // The first request to a built-in bucket would start its logs. Until then it is empty.
       .filter((bucket) => !replicationOf(bucket).linearizable || keepsLogsFor(map, bucket.replication))
@@ -91,8 +91,8 @@ export class KeyCounter {
     const node = this.#node;
     this.#unanswered.add(bucket.id);
     return new Promise((resolve) => {
-      node.submit({
-        definition: node.level.inUse < levelOf(quoinCountKeys) ? dbsize : quoinCountKeys,
+      node.data.submit({
+        definition: node.status.level.inUse < levelOf(quoinCountKeys) ? dbsize : quoinCountKeys,
         bucket,
         args: [],
         consistency: 'linearizable',

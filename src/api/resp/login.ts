@@ -35,7 +35,7 @@ export function logIn(
     if (isOtherUser) applyChangedRights(client, server);
     // Cluster clients do not send SELECT, so a user with one bucket gets it selected.
     const { onlyBucket } = account.rights;
-    const bucket = onlyBucket === undefined ? undefined : server.node.bucketByName(onlyBucket);
+    const bucket = onlyBucket === undefined ? undefined : server.node.data.bucketByName(onlyBucket);
     if (bucket !== undefined) client.bucket = bucket;
     return welcome();
   };

@@ -38,7 +38,7 @@ export function refusalOfKeys(
     const { length } = args[keyIndex(shape, n)]!;
     if (length > limits.maxKeyBytes) return keyTooLarge(length, limits.maxKeyBytes);
   }
-  return settings.clusterRedirects || server.node.isLeaving
+  return settings.clusterRedirects || server.node.status.lifecycle.isLeaving
     ? redirectFor(client, entry, args, server)
     : undefined;
 }
@@ -67,7 +67,7 @@ export function redirectForKey(
 ): ErrorReply | undefined {
   const { settings, node } = server;
   if (settings.clusterRedirects) return betterNodeFor(client, key, isRead, node);
-  if (!node.isLeaving || !isClusterClient(client)) return undefined;
+  if (!node.status.lifecycle.isLeaving || !isClusterClient(client)) return undefined;
   const redirect = betterNodeFor(client, key, isRead, node);
   return redirect === SLOT_NOT_SERVED ? undefined : redirect;
 }
@@ -79,13 +79,13 @@ function redirectToReplica(
   group: number,
   replicas: number,
 ): ErrorReply | undefined {
-  const map = node.map();
+  const map = node.status.map();
   const members = map?.groups.find((one) => one.id === group)?.members.slice(0, replicas) ?? [];
   if (members.includes(node.id)) return undefined;
   const coordinators = members.flatMap(
     (id) => map?.nodes.find((one) => one.id === id && coordinates(one)) ?? [],
   );
-  const nearest = coordinators.find(({ id }) => node.peerConnected(id));
+  const nearest = coordinators.find(({ id }) => node.status.peerConnected(id));
   return nearest === undefined
     ? undefined
     : new ErrorReply('NOT_LEADER', `MOVED ${slot} ${redisAddress(nearest.resp)}`);
@@ -98,14 +98,14 @@ function betterNodeFor(
   isRead: boolean,
   node: NodeServer,
 ): ErrorReply | undefined {
-  const { group, leader } = node.locate(placesOf(client.bucket).slotOf(key), client.bucket);
+  const { group, leader } = node.data.locate(placesOf(client.bucket).slotOf(key), client.bucket);
   // Clients compute the slot of a key by themselves.
   const slot = slotOf(key);
   const replicas = replicationOf(client.bucket).copiesOf(client.bucket);
   if (replicas !== undefined) return redirectToReplica(node, slot, group, replicas.n);
   if (leader === undefined) return SLOT_NOT_SERVED;
   if (leader === node.id) return undefined;
-  const map = node.map();
+  const map = node.status.map();
   if (isRead && client.readConsistency !== 'linearizable') {
     const members = map?.groups.find((one) => one.id === group)?.members;
     if (members?.includes(node.id)) return undefined;

@@ -15,7 +15,7 @@ export class ScriptMessages implements ReplyTransform {
     const { reply, messages } = splitMessages(given);
     // The script has ended: it cannot be told that a message was refused.
     for (const { channel, payload, isSharded } of messages)
-      this.#node.channels.publish(channel, payload, isSharded).catch(() => undefined);
+      this.#node.data.channels.publish(channel, payload, isSharded).catch(() => undefined);
     return reply;
   }
 }

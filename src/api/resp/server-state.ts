@@ -103,7 +103,7 @@ export class ServerState {
     this.failedSelects = new FailedSelectLog(logger);
     this.keyCounter = new KeyCounter(node);
     this.node = node;
-    this.traffic = node.traffic.resp;
+    this.traffic = node.status.traffic.resp;
     this.tracking = new Tracking(node, access);
     this.limits = limits;
     this.access = access;
@@ -120,7 +120,7 @@ export class ServerState {
 
   /** The LOADING error while the node starts. */
   checkStarting(): ErrorReply | undefined {
-    const { phase, reason } = this.node.state();
+    const { phase, reason } = this.node.status.state();
     if (phase === 'starting' || this.defaultBucket() === undefined) {
       return ErrorReply.of('STARTING', reason === '' ? 'the node is starting' : reason);
     }
@@ -130,7 +130,7 @@ export class ServerState {
 
   /** The bucket of a new connection: the first of the map. */
   defaultBucket(): BucketDescription | undefined {
-    return this.node.bucketById(0) ?? this.node.map()?.buckets[0];
+    return this.node.data.bucketById(0) ?? this.node.status.map()?.buckets[0];
   }
 
   /** Records a reply in the statistics when it is written. `nowMs` is the same for all replies of a loop iteration. */
@@ -194,7 +194,7 @@ export class ServerState {
     this.bytesRead = 0;
     this.bytesWritten = 0;
     this.replies = new ReplyStatistics();
-    this.#removalsAtReset = this.node.counters();
+    this.#removalsAtReset = this.node.status.counters();
     this.rate.reset();
     for (const entry of this.table.entries) entry.resetStatistics();
   }

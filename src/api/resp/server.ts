@@ -84,21 +84,21 @@ export class RespServer {
     this.state = new ServerState(
       node,
       { ...LIMITS, ...limits },
-      access ?? new AccessControl(() => node.users()),
+      access ?? new AccessControl(() => node.status.users()),
       createCommandTable(),
       shutDown,
       places,
       logger,
     );
     this.state.sync = sync ?? 'always';
-    node.scriptNode.info = (sections) => renderInfo(this.state, sections);
+    node.data.scriptNode.info = (sections) => renderInfo(this.state, sections);
     const { state } = this;
     this.#stopFollowingUsers = state.access.onChange((changed) => {
       for (const client of state.sessions.values())
         if (changed.has(client.account)) applyChangedRights(client, state);
     });
     // Requests that wait fail as soon as a new map arrives, even if no client sends anything.
-    node.invite({ beginTurn: () => {}, endTurn: () => state.access.follow() });
+    node.data.loop.invite({ beginTurn: () => {}, endTurn: () => state.access.follow() });
     this.#loop = new TurnLoop(node);
     this.#descriptorBound = descriptorBound;
     this.#sweeping = setInterval(() => this.#sweep(), SWEEP_MS).unref();

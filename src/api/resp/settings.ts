@@ -165,7 +165,7 @@ export class Settings {
       // Clients expect a number above the ids of all buckets. Random ids are left out, since some tools ask for each database below this number.
       databases: {
         get: () => {
-          const ids = (server.node.map()?.buckets ?? []).map(({ id }) => id);
+          const ids = (server.node.status.map()?.buckets ?? []).map(({ id }) => id);
           return String(1 + Math.max(0, ...ids.filter((id) => id < FIRST_RANDOM_ID)));
         },
       },
@@ -188,11 +188,11 @@ export class Settings {
         `normal 0 0 0 slave 0 0 0 pubsub ${LIMITS.maxSubscriberBacklogBytes} ${LIMITS.maxLastingSubscriberBacklogBytes} ${LIMITS.subscriberBacklogMs / 1000}`,
       ),
       'notify-keyspace-events': {
-        get: () => server.node.channels.events.setting.kinds,
+        get: () => server.node.data.channels.events.setting.kinds,
         set: (letters) => {
           const choice = EventChoice.parse(letters);
           if (choice === undefined) return false;
-          this.#telling = server.node.channels.chooseEvents(choice.text);
+          this.#telling = server.node.data.channels.chooseEvents(choice.text);
           // No client awaits a change that is rolled back, so its rejection must be handled here.
           this.#telling.catch(() => undefined);
           return true;

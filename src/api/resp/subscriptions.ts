@@ -30,7 +30,7 @@ interface SubscribedClient {
 }
 
 interface SubscriptionServer {
-  readonly node: { readonly channels: Channels };
+  readonly node: { readonly data: { readonly channels: Channels } };
   readonly access: Pick<AccessControl, 'follow'>;
   slowSubscribers: number;
 }
@@ -65,7 +65,7 @@ export class ClientSubscriptions implements Subscriber {
   constructor(client: SubscribedClient, server: SubscriptionServer) {
     this.#client = client;
     this.#server = server;
-    this.#channels = server.node.channels;
+    this.#channels = server.node.data.channels;
   }
 
   get isEmpty(): boolean {

@@ -34,7 +34,7 @@ export class TurnLoop {
   readonly #runTurn = (): void => {
     try {
       this.readArrived();
-      this.#node.beginSubmitted();
+      this.#node.data.loop.runScheduled();
     } finally {
       // Reset only now, so that replies to these requests are written in this iteration instead of scheduling a new one.
       this.#turnScheduled = false;
@@ -45,7 +45,7 @@ export class TurnLoop {
 
   constructor(node: NodeServer) {
     this.#node = node;
-    node.invite({ beginTurn: () => this.readArrived(), endTurn: () => this.#flush() });
+    node.data.loop.invite({ beginTurn: () => this.readArrived(), endTurn: () => this.#flush() });
   }
 
   /** Schedules a connection's replies to be written at the end of this loop iteration. */

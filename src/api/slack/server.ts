@@ -172,7 +172,7 @@ export async function startSlackServer(options: SlackServerOptions): Promise<Sla
       node,
       maxKeyBytes: limits?.maxKeyBytes ?? LIMITS.maxKeyBytes,
       maxValueBytes: limits?.maxValueBytes ?? LIMITS.maxValueBytes,
-      access: options.access ?? new AccessControl(() => node.users()),
+      access: options.access ?? new AccessControl(() => node.status.users()),
     },
     configuration,
     logger,

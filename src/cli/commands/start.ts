@@ -115,12 +115,12 @@ function checkJoin(configuration: NodeConfiguration): void {
  * Waits until the node has left the starting phase or has ended. A joining node may have to wait until the cluster admits it; its
  * log shows the reason.
  */
-async function untilServing(node: Pick<NodeServer, 'state'>, ending: Promise<unknown>): Promise<void> {
+async function untilServing(node: Pick<NodeServer, 'status'>, ending: Promise<unknown>): Promise<void> {
   let hasEnded = false;
   const ended = ending.then(() => {
     hasEnded = true;
   });
-  while (!hasEnded && node.state().phase === 'starting')
+  while (!hasEnded && node.status.state().phase === 'starting')
     await Promise.race([ended, new Promise((resolve) => setTimeout(resolve, SERVING_POLL_MS))]);
 }
 
@@ -220,7 +220,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
           await untilServing(service.node, Promise.race([service.ended, stopAsked]));
         const { id, dataDir } = configuration.node;
         const { resp, http, grpc } = service.addresses;
-        if (options.join === undefined || service.node.state().phase === 'serving') {
+        if (options.join === undefined || service.node.status.state().phase === 'serving') {
           if (options.json === true)
             printJson(io, { ready: true, id, pid: process.pid, resp, http, grpc, dir: dataDir });
           else
@@ -244,7 +244,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
       };
       try {
         const { rejoin: instance } = options;
-        const isReady = (): boolean => service?.node.ready() === true;
+        const isReady = (): boolean => service?.node.status.ready() === true;
         if (instance === undefined) await run(configuration);
         else await runWithRejoin({ instance, configuration, logger, run, isReady });
       } catch (error) {

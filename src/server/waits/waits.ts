@@ -68,7 +68,7 @@ export class Waits implements MessageReceiver, TurnParticipant {
     });
   }
 
-  /** See `NodeServer.wait`. Attempts, and commands that cannot block, are submitted to `route`. */
+  /** See `DataApi.wait`. Attempts, and commands that cannot block, are submitted to `route`. */
   open(asked: Request, route: Route): RunningWait | undefined {
     const { definition, bucket, completion } = asked;
     const slot = slotOfKeys(placesOf(bucket), definition, asked.args);

@@ -158,7 +158,7 @@ export class Watches implements MessageReceiver, TurnParticipant {
     host.pump.invite(this);
   }
 
-  /** See `NodeServer.watch`. */
+  /** See `DataApi.watch`. */
   open(bucket: BucketDescription, prefix: Buffer, after: string | undefined, onEvents: () => void): Watch {
     checkWatchable(bucket);
     let count = 0;

@@ -14,7 +14,7 @@ test('the audit log says who has changed what from where, and what came of it', 
   const file = join(mkdtempSync(join(tmpdir(), 'quoin-audit-')), 'audit.log');
   const node = new FakeNode();
   node.store.users = [ADMINISTRATOR, CLOSED_DEFAULT, userWith('app', 'pass', '~* +@read')];
-  const access = new AccessControl(() => node.map()?.users, new AuditLog(file, SILENT_LOGGER));
+  const access = new AccessControl(() => node.status.map()?.users, new AuditLog(file, SILENT_LOGGER));
   const { connect } = await openServer({ access }, node);
   const http = await startHttpServer({ node, address: '127.0.0.1:0', access });
   onTestFinished(() => http.close());

@@ -114,7 +114,7 @@ export async function startGrpcServer(
   } = {},
   places?: ConnectionPlaces,
 ): Promise<GrpcServer> {
-  const access = new AccessControl(() => node()?.users());
+  const access = new AccessControl(() => node()?.status.users());
   const env = realEnv({
     maxConnections: limits.maxConnections ?? 100,
     idleTimeoutMs: limits.idleTimeoutMs,

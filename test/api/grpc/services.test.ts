@@ -449,7 +449,7 @@ describe('Cluster', () => {
       expect(await call(cluster, 'PauseMoves', { paused: true })).toEqual({});
       expect((await call(cluster, 'Status', {})).progress).toMatchObject({ paused: true });
       expect(await call(cluster, 'RaiseLevel', {})).toEqual({ level: 1, levelBefore: 1 });
-      const failover = vi.spyOn(node, 'failover').mockResolvedValue('n2');
+      const failover = vi.spyOn(node.admin.failovers, 'order').mockResolvedValue('n2');
       expect(await call(cluster, 'Failover', { group: 1 })).toEqual({ primary: 'n2' });
       await call(cluster, 'Failover', { group: 1, to: 'n2' });
       expect(failover.mock.calls).toEqual([

@@ -190,7 +190,7 @@ describe('a cluster with users', () => {
     const isRemoved = new Promise<void>((resolve) => {
       goOn = resolve;
     });
-    node.backup = async function* () {
+    node.admin.backups.make = async function* () {
       yield Buffer.from('before');
       await isRemoved;
       yield Buffer.from('after');

@@ -213,7 +213,7 @@ describe('the elements of a collection', () => {
 test('counting keys does not start the logs of built-in buckets that were never used', async () => {
   const { buckets } = (await (await get('/v1/cluster/usage')).json()) as { buckets: object[] };
   expect(buckets).toContainEqual({ name: 'mencius', keys: 0, dataBytes: 0 });
-  expect(served.node.map()?.logs).toBeUndefined();
+  expect(served.node.status.map()?.logs).toBeUndefined();
 });
 
 test('the slow log has a script as it was sent', async () => {

@@ -160,14 +160,14 @@ describe('a request', () => {
       ['OVERLOADED', 503, true],
     ] as const;
     for (const [code, status, definite] of answers) {
-      node.submit = (request) => request.completion.complete(ErrorReply.of(code, 'so it is'));
+      node.data.submit = (request) => request.completion.complete(ErrorReply.of(code, 'so it is'));
       const body = await problem(await call('PUT', KEY, { body: 'v' }));
       expect(body).toMatchObject({ code, status, definite, detail: 'so it is' });
     }
   });
 
   test('whose reply makes no sense is an internal error', async () => {
-    node.submit = (request) => request.completion.complete([1]);
+    node.data.submit = (request) => request.completion.complete([1]);
     await expectProblem(await call('GET', KEY), 500, 'INTERNAL');
   });
 });

@@ -169,7 +169,7 @@ describe('a client that waits before it sends the body', () => {
   test('learns that the key must be absent and is there, and that eventual buckets know no conditions', async () => {
     await call('PUT', KEY, { body: 'old' });
     expect(await withheld(`PUT ${KEY} HTTP/1.1\r\nIf-None-Match: *`)).toMatch(/^HTTP\/1\.1 412 /);
-    await node.createBucket({ name: 'votes', replication: 'quorum', engine: 'memory', ttlMs: 0 });
+    await node.admin.buckets.create({ name: 'votes', replication: 'quorum', engine: 'memory', ttlMs: 0 });
     const answer = await withheld('PUT /v1/kv/votes/a HTTP/1.1\r\nIf-None-Match: *');
     expect(answer).toMatch(/^HTTP\/1\.1 409 .*READ_MODIFY_WRITE/s);
     await expectProblem(await call('POST', '/v1/kv/nowhere', { body: '[]' }), 404, 'UNKNOWN_BUCKET');

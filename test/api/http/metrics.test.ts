@@ -65,8 +65,8 @@ test('requests, errors and connections of all servers are counted alike', async 
 });
 
 test('a histogram counts each request in all buckets that are long enough', async () => {
-  node.traffic.resp.writes.add(0.3);
-  node.traffic.resp.writes.add(1.5);
+  node.status.traffic.resp.writes.add(0.3);
+  node.status.traffic.resp.writes.add(1.5);
   const buckets = await samplesOf('quoin_client_request_duration_seconds_bucket');
   const ofWrites = (le: string): number | undefined => buckets[`server="resp",kind="write",le="${le}"`];
   expect(['0.00025', '0.0005', '0.001', '0.002', '16.384', '+Inf'].map(ofWrites)).toEqual([0, 1, 1, 2, 2, 2]);

@@ -155,7 +155,7 @@ describe('the rights of a user', () => {
       userWith('guest', 'pass', '~* +@all bucket:shop-*'),
       userWith('mixed', 'pass', '~* +@all bucket:shop-* (+@read ~* bucket:default)'),
     );
-    await node.createBucket({ name: 'shop-1', replication: 'raft', engine: 'memory', ttlMs: 0 });
+    await node.admin.buckets.create({ name: 'shop-1', replication: 'raft', engine: 'memory', ttlMs: 0 });
     const guest = await loggedIn(connect, 'guest', 'pass');
     const refusal = error("NOPERM User guest has no permissions to access the 'default' bucket");
     expect(await guest.command('GET', 'a')).toEqual(refusal);
@@ -278,7 +278,7 @@ it('passwords appear neither in the slow log nor in the map', async () => {
   await admin.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
   await admin.command('ACL', 'SETUSER', 'new', 'on', '>open sesame');
   expect(await (await connect()).command('AUTH', 'new', 'open sesame')).toBe('OK');
-  const known = JSON.stringify([await admin.command('SLOWLOG', 'GET', '100'), node.map()]);
+  const known = JSON.stringify([await admin.command('SLOWLOG', 'GET', '100'), node.status.map()]);
   expect(known).toContain('(redacted)');
   expect(known).not.toContain('sesame');
   expect(known).not.toContain('root of all');
@@ -298,7 +298,7 @@ describe('connections', () => {
     const third = await connect();
     expect(await third.replies(1)).toEqual([error('ERR max number of clients of this address reached')]);
     first.close();
-    await until(() => node.ready() && first.closed, 'the first to close');
+    await until(() => node.status.ready() && first.closed, 'the first to close');
     for (let isIn = false; !isIn; ) isIn = (await second.command('AUTH', 'admin', 'root of all')) === 'OK';
   });
 

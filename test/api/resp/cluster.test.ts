@@ -193,7 +193,7 @@ describe('redirects', () => {
     const [named, unnamed] = [await servers[0]!.connect(), await servers[0]!.connect()];
     await named.command('CLIENT', 'SETNAME', 'cluster:billing');
     expect(await named.command('GET', KEYS.n2)).toBe(null);
-    node.isLeaving = true;
+    Object.assign(node.status.lifecycle, { isLeaving: true });
     const moved = new RespError(`MOVED ${slotOf(Buffer.from(KEYS.n2))} ${servers[1]!.address}`);
     expect(await named.command('GET', KEYS.n2)).toEqual(moved);
     expect(await named.command('GET', KEYS.n1)).toBe(null);

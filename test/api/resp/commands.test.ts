@@ -170,10 +170,10 @@ describe('SELECT', () => {
   it('keeps the number of every bucket when another is dropped', async () => {
     const { node, connect } = await openServer();
     for (const name of ['a', 'b', 'c'])
-      await node.createBucket({ name, replication: 'raft', engine: 'memory', ttlMs: 0 });
+      await node.admin.buckets.create({ name, replication: 'raft', engine: 'memory', ttlMs: 0 });
     const client = await connect();
     await client.command('SELECT', '1');
-    await node.dropBucket('a');
+    await node.admin.buckets.drop('a');
     for (const [index, name] of [
       ['2', 'b'],
       ['3', 'c'],
@@ -203,7 +203,12 @@ describe('SELECT', () => {
 
   it('takes a bucket by its number or by its name', async () => {
     const { node, connect } = await openServer();
-    await node.createBucket({ name: 'sessions', replication: 'raft', engine: 'memory', ttlMs: 60_000 });
+    await node.admin.buckets.create({
+      name: 'sessions',
+      replication: 'raft',
+      engine: 'memory',
+      ttlMs: 60_000,
+    });
     const client = await connect();
     await client.command('SET', 'a', 'default');
     expect(await client.command('SELECT', '1')).toBe('OK');

@@ -13,8 +13,8 @@ function errorText(reply: Decoded): string {
 
 it('names the preset in the errors that a database of Redis would not give', async () => {
   const { node, connect } = await openServer();
-  await node.createBucket({ ...BUCKET, name: 'raft' });
-  await node.createBucket({ ...BUCKET, name: 'quorum', replication: 'quorum' });
+  await node.admin.buckets.create({ ...BUCKET, name: 'raft' });
+  await node.admin.buckets.create({ ...BUCKET, name: 'quorum', replication: 'quorum' });
   const client = await connect();
   const expectHint = async (start: string, ...words: string[]): Promise<void> => {
     const text = errorText(await client.command(...words));
@@ -49,7 +49,7 @@ it('warns once of a connection that writes after a refused SELECT', async () => 
 
 it('leaves no client in the wrong database while the node starts', async () => {
   const { node, connect } = await openServer();
-  await node.createBucket({ ...BUCKET, name: 'db1' });
+  await node.admin.buckets.create({ ...BUCKET, name: 'db1' });
   node.phase = { phase: 'starting', reason: 'the log is being read' };
   const client = await connect();
   expect(await client.command('SELECT', '1')).toBe('OK');

@@ -12,7 +12,7 @@ const NEVER = new AbortController().signal;
 let node: FakeNode;
 let port: number;
 let token: number;
-const bucket = () => node.bucketByName('default')!;
+const bucket = () => node.data.bucketByName('default')!;
 const isFree = () => node.store.keyspaces.get(0)?.keyCount() === 0;
 
 beforeEach(async () => {

@@ -25,7 +25,7 @@ async function openRedis(): Promise<Connect> {
 /** Runs a scenario on Quoin and on a real Redis, and expects the same result. */
 async function compare(scenario: (connect: Connect) => Promise<unknown>): Promise<void> {
   const { node, connect } = await openServer();
-  Object.assign(node.level, { inUse: 2 });
+  Object.assign(node.status.level, { inUse: 2 });
   expect(await scenario(connect)).toEqual(await scenario(await openRedis()));
 }
 
@@ -155,13 +155,13 @@ it('INFO counts keys, hits, misses and errors as Redis does', () =>
 
 it('INFO answers without a bucket that does not, and shows users their own buckets', async () => {
   const { node, connect } = await openServer();
-  await node.createBucket({ name: 'db1', replication: 'raft', engine: 'memory', ttlMs: 0 });
+  await node.admin.buckets.create({ name: 'db1', replication: 'raft', engine: 'memory', ttlMs: 0 });
   const client = await connect();
   await run(client, 'SET a 1', 'SELECT 1', 'SET a 1', 'ACL SETUSER u on nopass +info bucket:db1', 'AUTH u x');
   const read = async (): Promise<unknown> =>
     textOf(await client.command('INFO', 'keyspace')).match(/^db.*/gm);
   await expect.poll(read, { timeout: 60_000 }).toEqual(['db1:keys=1,expires=0,avg_ttl=0']);
-  node.submit = () => undefined;
+  node.data.submit = () => undefined;
   expect(await read()).toEqual(['db1:keys=1,expires=0,avg_ttl=0']);
 });
 
@@ -211,12 +211,12 @@ it('a transaction flushes a bucket whose keys live together, and no other', asyn
   const { node, connect } = await openServer();
   const client = await connect();
   expect((await run(client, 'MULTI', 'FLUSHDB', 'DISCARD'))[1]).toBeInstanceOf(RespError);
-  const together = { ...node.bucketById(0)!, slot: 0 };
-  node.bucketById = () => together;
+  const together = { ...node.data.bucketById(0)!, slot: 0 };
+  node.data.bucketById = () => together;
   expect((await run(client, 'MULTI', 'FLUSHDB', 'DISCARD'))[1]).toMatchObject({
     message: expect.stringContaining('needs level 2'),
   });
-  Object.assign(node.level, { inUse: 2 });
+  Object.assign(node.status.level, { inUse: 2 });
   await run(client, 'SET a 1', 'MULTI', 'SET b 1', 'FLUSHDB', 'SET c 1');
   expect(await run(client, 'EXEC', 'KEYS *')).toEqual([['OK', 'OK', 'OK'], ['c']]);
 });

@@ -160,7 +160,7 @@ function types(elements: readonly Element[]): string[] {
 }
 
 function write(key: string, value: Buffer, ttlMs = 0): void {
-  node.submit({
+  node.data.submit({
     definition: commandByName('quoin.put')!,
     bucket: node.store.bucket('default'),
     args: [Buffer.from(key), value, Buffer.from(String(ttlMs)), Buffer.from('any')],

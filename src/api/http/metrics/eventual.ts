@@ -13,7 +13,7 @@ function ofEventual(
     type,
     help,
     read: ({ node }) => {
-      const statistics = node.eventualStatistics();
+      const statistics = node.status.eventual.statistics();
       return statistics === undefined ? 0 : value(statistics);
     },
   };

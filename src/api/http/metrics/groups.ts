@@ -14,7 +14,7 @@ interface LocalLog {
 }
 
 function localLogs(node: NodeServer): LocalLog[] {
-  return node.groupStatus().flatMap(({ group, local, furtherLogs = [] }) => {
+  return node.status.groupStatus().flatMap(({ group, local, furtherLogs = [] }) => {
     const logs = furtherLogs.map((log) => ({
       labels: { group, log: log.replication },
       local: log.local,

@@ -15,7 +15,7 @@ const NANOSECONDS_PER_SECOND = 1e9;
 export function replaceLoopLag(registry: Registry, node: NodeServer): void {
   const histogram = createHistogram();
   let latestMs = 0;
-  node.watchTicks((lateMs) => {
+  node.status.lifecycle.watchTicks((lateMs) => {
     latestMs = lateMs;
     histogram.record(Math.max(1, Math.round(lateMs * NANOSECONDS_PER_MS)));
   });

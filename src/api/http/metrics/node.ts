@@ -10,11 +10,11 @@ function counted(
   help: string,
   value: (counters: NodeCounters) => number,
 ): Metric {
-  return { name, type, help, read: ({ node }) => value(node.counters()) };
+  return { name, type, help, read: ({ node }) => value(node.status.counters()) };
 }
 
 function ofMoves(name: string, help: string, value: (progress: MoveProgress) => number): Metric {
-  return { name, type: 'gauge', help, read: ({ node }) => value(node.moveProgress()) };
+  return { name, type: 'gauge', help, read: ({ node }) => value(node.admin.rebalancer.progress) };
 }
 
 export const NODE_METRICS: readonly Metric[] = [
@@ -149,26 +149,26 @@ export const NODE_METRICS: readonly Metric[] = [
     name: 'quoin_ready',
     type: 'gauge',
     help: '1 if the node can answer every request and has all its data, as in /readyz',
-    read: ({ node }) => (node.ready() ? 1 : 0),
+    read: ({ node }) => (node.status.ready() ? 1 : 0),
   },
   {
     name: 'quoin_disk_free_bytes',
     type: 'gauge',
     help: 'Free space on the disk of the data directory',
-    read: ({ node }) => node.disk().freeBytes ?? Number.NaN,
+    read: ({ node }) => node.status.disk().freeBytes ?? Number.NaN,
   },
   {
     name: 'quoin_disk_full',
     type: 'gauge',
     help: '1 while the disk is full: the node accepts only deletions',
-    read: ({ node }) => (node.disk().state === 'full' ? 1 : 0),
+    read: ({ node }) => (node.status.disk().state === 'full' ? 1 : 0),
   },
   {
     name: 'quoin_node_role',
     type: 'gauge',
     help: '1 for each role of the node',
     labels: ['role'],
-    read: ({ node }) => node.self().roles.map((role) => ({ labels: { role }, value: 1 })),
+    read: ({ node }) => node.status.self().roles.map((role) => ({ labels: { role }, value: 1 })),
   },
   {
     name: 'quoin_member_reachable',
@@ -176,7 +176,9 @@ export const NODE_METRICS: readonly Metric[] = [
     help: '1 if the member is connected and not considered dead',
     labels: ['member'],
     read: ({ node }) =>
-      node.members().map(({ id, reachable }) => ({ labels: { member: id }, value: reachable ? 1 : 0 })),
+      node.status.membership
+        .states()
+        .map(({ id, reachable }) => ({ labels: { member: id }, value: reachable ? 1 : 0 })),
   },
   {
     name: 'quoin_peer_connected',
@@ -184,21 +186,21 @@ export const NODE_METRICS: readonly Metric[] = [
     help: '1 if the peer is connected',
     labels: ['peer'],
     read: ({ node }) =>
-      (node.map()?.nodes ?? [])
+      (node.status.map()?.nodes ?? [])
         .filter(({ id }) => id !== node.id)
-        .map(({ id }) => ({ labels: { peer: id }, value: node.peerConnected(id) ? 1 : 0 })),
+        .map(({ id }) => ({ labels: { peer: id }, value: node.status.peerConnected(id) ? 1 : 0 })),
   },
   {
     name: 'quoin_cluster_epoch',
     type: 'gauge',
     help: 'Epoch of the cluster map; 0 before there is one',
-    read: ({ node }) => node.map()?.epoch ?? 0,
+    read: ({ node }) => node.status.map()?.epoch ?? 0,
   },
   {
     name: 'quoin_moving_slots',
     type: 'gauge',
     help: 'Slots that are planned to move to another group',
-    read: ({ node }) => movingSlotsOf(node.map()),
+    read: ({ node }) => movingSlotsOf(node.status.map()),
   },
   ofMoves(
     'quoin_moved_slots',

@@ -40,7 +40,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Duration of requests that read or write keys, from their arrival to the answer',
     labels: ['server', 'kind'],
     read: ({ node }) =>
-      ofServers(node.traffic, ({ reads, writes }, labels) => [
+      ofServers(node.status.traffic, ({ reads, writes }, labels) => [
         ...histogram(DURATIONS, reads, { ...labels, kind: 'read' }),
         ...histogram(DURATIONS, writes, { ...labels, kind: 'write' }),
       ]),
@@ -51,7 +51,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Errors with which clients were answered, by code; the cause is the cluster or the request',
     labels: ['server', 'code', 'cause'],
     read: ({ node }) =>
-      ofServers(node.traffic, ({ errors }, labels) =>
+      ofServers(node.status.traffic, ({ errors }, labels) =>
         [...errors].map(([code, value]) => ({
           labels: { ...labels, code, cause: isClusterFault(code) ? 'cluster' : 'request' },
           value,
@@ -63,7 +63,8 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     type: 'gauge',
     help: 'Open connections of clients',
     labels: ['server'],
-    read: ({ node }) => ofServers(node.traffic, ({ openConnections: value }, labels) => [{ labels, value }]),
+    read: ({ node }) =>
+      ofServers(node.status.traffic, ({ openConnections: value }, labels) => [{ labels, value }]),
   },
   {
     name: 'quoin_client_connections_accepted_total',
@@ -71,7 +72,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Connections of clients that were accepted',
     labels: ['server'],
     read: ({ node }) =>
-      ofServers(node.traffic, ({ acceptedConnections: value }, labels) => [{ labels, value }]),
+      ofServers(node.status.traffic, ({ acceptedConnections: value }, labels) => [{ labels, value }]),
   },
   {
     name: 'quoin_client_connections_refused_total',
@@ -79,7 +80,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Connections of clients that were refused because there were too many',
     labels: ['server'],
     read: ({ node }) =>
-      ofServers(node.traffic, ({ refusedConnections: value }, labels) => [{ labels, value }]),
+      ofServers(node.status.traffic, ({ refusedConnections: value }, labels) => [{ labels, value }]),
   },
   {
     name: 'quoin_bucket_requests_total',
@@ -87,8 +88,8 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Requests of clients of this node by bucket, also those of programs that embed it',
     labels: ['bucket', 'kind'],
     read: ({ node }) =>
-      (node.map()?.buckets ?? []).flatMap(({ id, name: bucket }) => {
-        const { reads, writes } = node.traffic.ofBucket(id);
+      (node.status.map()?.buckets ?? []).flatMap(({ id, name: bucket }) => {
+        const { reads, writes } = node.status.traffic.ofBucket(id);
         return [
           { labels: { bucket, kind: 'read' }, value: reads },
           { labels: { bucket, kind: 'write' }, value: writes },

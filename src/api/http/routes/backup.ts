@@ -61,7 +61,7 @@ export const backUp: Route = {
     reply.type(BYTES.type);
     // A HEAD response has no body, so no backup is started.
     if (request.method === 'HEAD') return reply.send();
-    const pieces = gateway.node.backup(wanted);
+    const pieces = gateway.node.admin.backups.make(wanted);
     const first = await pieces.next();
     return reply.send(Readable.from(beginningWith(first, pieces, check), { objectMode: false }));
   },

@@ -73,7 +73,7 @@ export const listBuckets: Route = {
     ),
   },
   handle({ gateway }) {
-    const { buckets = [], nextBucketId = 0 } = gateway.node.map() ?? {};
+    const { buckets = [], nextBucketId = 0 } = gateway.node.status.map() ?? {};
     return { buckets: buckets.map(bucketJson), nextId: nextBucketId };
   },
 };
@@ -87,7 +87,7 @@ export const createBucket: Route = {
   body: json(named('NewBucket')),
   answers: { 201: jsonAnswer('Created.', named('Bucket')) },
   async handle({ gateway, body, reply }) {
-    const bucket = await gateway.node.createBucket(parseBucket(jsonObject(body)));
+    const bucket = await gateway.node.admin.buckets.create(parseBucket(jsonObject(body)));
     return reply.code(201).header('location', `/v1/buckets/${bucket.name}`).send(bucketJson(bucket));
   },
 };
@@ -136,7 +136,7 @@ export const updateBucket: Route = {
   async handle({ gateway, path, body }) {
     const changes = parseBucketChanges(jsonObject(body));
     const bucket = bucketNamed(gateway, path.name);
-    return bucketJson(await gateway.node.updateBucket(bucket.name, changes));
+    return bucketJson(await gateway.node.admin.buckets.update(bucket.name, changes));
   },
 };
 
@@ -149,7 +149,7 @@ export const dropBucket: Route = {
   answers: { 204: { description: 'Dropped.' } },
   async handle({ gateway, path, reply }) {
     const bucket = bucketNamed(gateway, path.name);
-    await gateway.node.dropBucket(bucket.name);
+    await gateway.node.admin.buckets.drop(bucket.name);
     return reply.code(204).send();
   },
 };

@@ -59,15 +59,15 @@ function nodeJson(gateway: Gateway, node: NodeDescription): Readonly<Record<stri
   const { id, resp, http, grpc, roles, zone, weight, incarnation } = node;
   const { forgot = false, joined = false, leaving = false, spare = false } = node;
   const self = id === gateway.node.id;
-  const connected = self || gateway.node.peerConnected(id);
-  const map = gateway.node.map();
+  const connected = self || gateway.node.status.peerConnected(id);
+  const map = gateway.node.status.map();
   // This counts slots of eventual buckets only. For other buckets, the groups show the progress.
   const handsOver = leaving && map !== undefined ? { handsOverSlots: slotsHandedOverBy(map, id) } : {};
-  const problem = self ? undefined : gateway.node.peerProblem(id);
+  const problem = self ? undefined : gateway.node.status.peers.problemOf(id);
   const described = {
     ...{ id, self, connected, resp, http, grpc, roles, zone, weight, incarnation },
     ...{ forgot, joined, leaving, spare, ...handsOver },
-    ...releaseJson(gateway.node.level.releaseOf(id)),
+    ...releaseJson(gateway.node.status.level.releaseOf(id)),
   };
   return problem === undefined ? described : { ...described, problem };
 }
@@ -106,7 +106,7 @@ function groupJson(
   const { group, members, leader, local } = status;
   const count = slots.reduce((sum, range) => sum + range.to - range.from + 1, 0);
   const { node } = gateway;
-  const digest = withDigest ? { digest: digestOf(slots, (slot) => node.digestOfSlot(slot)) } : {};
+  const digest = withDigest ? { digest: digestOf(slots, (slot) => node.status.digestOfSlot(slot)) } : {};
   const holds = withDigest && members.includes(node.id);
   return {
     id: group,
@@ -120,7 +120,7 @@ function groupJson(
     local: local === undefined ? null : { ...local, ...digest },
     lag: lagOf(status) ?? null,
     ...(status.furtherLogs === undefined ? {} : { logs: status.furtherLogs.map(logJson) }),
-    ...(holds ? { eventualDigest: digestOf(slots, (slot) => node.eventualDigestOfSlot(slot)) } : {}),
+    ...(holds ? { eventualDigest: digestOf(slots, (slot) => node.status.eventual.digestOfSlot(slot)) } : {}),
   };
 }
 
@@ -133,7 +133,7 @@ function ringJson(map: ClusterMap, members: readonly MemberStatus[]): readonly o
 
 function earlierClusterJson({ node }: Gateway, query: Query): Readonly<Record<string, unknown>> {
   const epoch = query.integer('epoch', { min: 1, max: Number.MAX_SAFE_INTEGER }, 1);
-  const map = node.map(epoch);
+  const map = node.status.map(epoch);
   if (map === undefined)
     throw new QuoinError('NOT_FOUND', `this node does not have the cluster map of epoch ${epoch}`, {
       remedy: 'Ask another node: each keeps the latest maps since its own start.',
@@ -159,10 +159,10 @@ function earlierClusterJson({ node }: Gateway, query: Query): Readonly<Record<st
 /** The cluster map, and this node's part in the cluster. */
 export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObject {
   const { node } = gateway;
-  const map = node.map();
+  const map = node.status.map();
   const ranges = map === undefined ? new Map<number, SlotRange[]>() : slotRanges(map);
-  const { phase, reason } = node.state();
-  const { report } = node.level;
+  const { phase, reason } = node.status.state();
+  const { report } = node.status.level;
   return {
     name: map?.clusterName ?? null,
     id: map?.clusterId ?? null,
@@ -170,24 +170,24 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     arrangement: map?.arrangement ?? null,
     topology: node.topology,
     ...releaseJson(report),
-    level: map === undefined ? null : node.level.inUse,
+    level: map === undefined ? null : node.status.level.inUse,
     keepsLevelMs: Number.isFinite(report.keepsLevelMs) ? Math.ceil(report.keepsLevelMs) : null,
-    timeMs: node.clusterTimeMs(),
+    timeMs: node.status.clusterTimeMs(),
     self: node.id,
     phase,
     reason,
-    ready: node.ready(),
-    obstacles: node.obstacles(),
-    disk: node.disk(),
-    load: { busyShare: gateway.loopUse.share, hottestSlot: node.hottestSlot() ?? null },
-    warnings: [...gateway.warnings(), ...node.level.earlierReleases.warnings],
+    ready: node.status.ready(),
+    obstacles: node.status.lifecycle.obstacles(),
+    disk: node.status.disk(),
+    load: { busyShare: gateway.loopUse.share, hottestSlot: node.status.loads.hottest() ?? null },
+    warnings: [...gateway.warnings(), ...node.status.level.earlierReleases.warnings],
     certificateExpiresAt:
       gateway.security === undefined ? null : new Date(gateway.security.expiresAtMs).toISOString(),
-    lostRecords: node.counters().lostParts,
-    waitsFor: node.eventualStatistics()?.waitsFor ?? [],
-    filling: node.eventualStatistics()?.filling ?? false,
-    nodes: (map?.nodes ?? [node.self()]).map((description) => nodeJson(gateway, description)),
-    groups: node.groupStatus().map((status) => {
+    lostRecords: node.status.counters().lostParts,
+    waitsFor: node.status.eventual.statistics()?.waitsFor ?? [],
+    filling: node.status.eventual.statistics()?.filling ?? false,
+    nodes: (map?.nodes ?? [node.status.self()]).map((description) => nodeJson(gateway, description)),
+    groups: node.status.groupStatus().map((status) => {
       const described = map?.groups.find(({ id }) => id === status.group);
       const former = map === undefined ? [] : formerReplicasIn(map, status.group);
       return {
@@ -197,9 +197,9 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     }),
     ...(map?.history === undefined
       ? {}
-      : { ring: ringJson(map, node.members()), place: node.ringPlace() ?? null }),
+      : { ring: ringJson(map, node.status.membership.states()), place: node.status.ringPlace() ?? null }),
     moves: map?.moves ?? [],
-    moveProgress: progressJson(node.moveProgress()),
+    moveProgress: progressJson(node.admin.rebalancer.progress),
     buckets: (map?.buckets ?? []).map(bucketJson),
   };
 }
@@ -247,15 +247,15 @@ export const listNodes: Route = {
   },
   handle({ gateway }) {
     const { node } = gateway;
-    const nodes = node.map()?.nodes ?? [node.self()];
+    const nodes = node.status.map()?.nodes ?? [node.status.self()];
     return {
       self: node.id,
       version: node.version,
-      level: node.map() === undefined ? null : node.level.inUse,
+      level: node.status.map() === undefined ? null : node.status.level.inUse,
       nodes: nodes.map((description) => nodeJson(gateway, description)),
-      members: node.members(),
-      counters: node.counters(),
-      eventual: node.eventualStatistics() ?? null,
+      members: node.status.membership.states(),
+      counters: node.status.counters(),
+      eventual: node.status.eventual.statistics() ?? null,
     };
   },
 };
@@ -269,7 +269,7 @@ export const removeNode: Route = {
   query: DOWN,
   answers: { 202: jsonAnswer('It leaves when others have what it holds.', named('Node')) },
   async handle({ gateway, path, query, reply }) {
-    const node = await gateway.node.removeNode(path.id, isGivenUp(query));
+    const node = await gateway.node.admin.nodes.remove(path.id, isGivenUp(query));
     return reply.code(202).send(nodeJson(gateway, node));
   },
 };
@@ -286,7 +286,7 @@ export const replaceNode: Route = {
   async handle({ gateway, path, query, body, reply }) {
     const { by } = readJson(SUBSTITUTE, body);
     if (by === '') throw new QuoinError('WRONG_ARGUMENTS', 'by: must be the id of a spare');
-    const node = await gateway.node.replaceNode(path.id, by, isGivenUp(query));
+    const node = await gateway.node.admin.nodes.replace(path.id, by, isGivenUp(query));
     return reply.code(202).send(nodeJson(gateway, node));
   },
 };

@@ -36,11 +36,11 @@ export const getCoordinator: Route = {
 
 /** Coordinators in the order of the map: this node while it serves, and others while they are connected. */
 function healthyCoordinators({ node }: Gateway): NodeDescription[] {
-  const map = node.map();
-  const { phase, reason } = node.state();
+  const map = node.status.map();
+  const { phase, reason } = node.status.state();
   if (map === undefined) throw new QuoinError(codeOfPhase(phase), reason);
   return map.nodes.filter(
     ({ id, roles }) =>
-      roles.includes('coordinator') && (id === node.id ? phase === 'serving' : node.peerConnected(id)),
+      roles.includes('coordinator') && (id === node.id ? phase === 'serving' : node.status.peerConnected(id)),
   );
 }

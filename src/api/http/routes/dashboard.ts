@@ -165,7 +165,7 @@ export const getBucketUsage: Route = {
     ),
   },
   async handle({ gateway, request }) {
-    const map = gateway.node.map();
+    const map = gateway.node.status.map();
     const buckets = map?.buckets ?? [];
     const timeout = delay(COUNT_TIMEOUT_MS, undefined, { ref: false });
     const counting = buckets.map(async (bucket) => {

@@ -71,9 +71,9 @@ export class ForeignReplica {
   async #readOn(): Promise<void> {
     const { node } = this.#gateway;
     const bucket = bucketNamed(this.#gateway, 'default');
-    const written = this.#positions && node.keysWritten(bucket, this.#positions);
+    const written = this.#positions && node.data.keysWritten(bucket, this.#positions);
     if (written === undefined) {
-      this.#positions = node.keysWritten(bucket)?.positions;
+      this.#positions = node.data.keysWritten(bucket)?.positions;
       this.#cursor = BEGIN;
     }
     if (this.#cursor !== undefined) await this.#readList(bucket, this.#cursor);
@@ -91,7 +91,7 @@ export class ForeignReplica {
       const [next, found] = (Array.isArray(reply) ? reply : []) as readonly unknown[];
       if (!Array.isArray(found) || (!Buffer.isBuffer(next) && typeof next !== 'string'))
         throw unexpectedReply('quoin.list');
-      this.#keys = (found as Buffer[]).filter((key) => this.#gateway.node.leadsKey(bucket, key));
+      this.#keys = (found as Buffer[]).filter((key) => this.#gateway.node.data.leadsKey(bucket, key));
       cursor = Buffer.from(next);
       this.#cursor = cursor.equals(BEGIN) ? undefined : cursor;
     } while (this.#keys.length === 0 && this.#cursor !== undefined);

@@ -13,8 +13,8 @@ import { about, FLAG, listOf, objectOf, TEXT } from '../schemas.js';
 
 /** Nodes that cannot be reached, with the reason. With too many of them groups have no leader. */
 function unreached({ node }: Gateway): string[] {
-  return (node.map()?.nodes ?? []).flatMap(({ id }) => {
-    const problem = id === node.id ? undefined : node.peerProblem(id);
+  return (node.status.map()?.nodes ?? []).flatMap(({ id }) => {
+    const problem = id === node.id ? undefined : node.status.peers.problemOf(id);
     return problem === undefined ? [] : [`${id} is not reached (${problem})`];
   });
 }
@@ -27,7 +27,7 @@ export const getHealth: Route = {
   summary: 'Is the process worth keeping?',
   answers: { 200: jsonAnswer('Yes.', objectOf({ status: TEXT, phase: TEXT })) },
   handle({ gateway, reply }) {
-    const { phase, reason } = gateway.node.state();
+    const { phase, reason } = gateway.node.status.state();
     if (phase === 'failed') return sendProblem(reply, problemOf(codeOfPhase(phase), reason, 503));
     return { status: 'ok', phase };
   },
@@ -45,9 +45,9 @@ export const getReadiness: Route = {
     200: jsonAnswer('Yes.', objectOf({ ready: FLAG, node: TEXT, 'warnings?': listOf(TEXT) })),
   },
   handle({ gateway, query, reply }) {
-    const { phase, reason } = gateway.node.state();
+    const { phase, reason } = gateway.node.status.state();
     const more = query.text('verbose') !== undefined ? { warnings: gateway.warnings() } : {};
-    const obstacles = gateway.node.obstacles();
+    const obstacles = gateway.node.status.lifecycle.obstacles();
     if (phase === 'serving' && obstacles.length === 0)
       return reply.send({ ready: true, node: gateway.node.id, ...more });
     const leaderless = obstacles.flatMap(({ isLeaderless, group }) =>

@@ -9,5 +9,5 @@ export const raiseLevel: Route = {
   tag: 'Cluster',
   summary: 'Raise the level to the highest that all nodes speak',
   answers: { 200: jsonAnswer('The level now, and before.', objectOf({ level: COUNT, levelBefore: COUNT })) },
-  handle: ({ gateway }) => gateway.node.level.raise(),
+  handle: ({ gateway }) => gateway.node.admin.level.raise(),
 };

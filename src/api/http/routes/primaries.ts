@@ -15,12 +15,12 @@ export const listPrimaries: Route = {
   summary: 'Who orders the writes to buckets of primary replication',
   answers: { 200: jsonAnswer('By group.', objectOf({ primaries: listOf(named('Primary')) })) },
   handle: ({ gateway: { node } }) => ({
-    primaries: (node.map()?.groups ?? [])
+    primaries: (node.status.map()?.groups ?? [])
       .filter(({ id }) => id !== 0)
       .map(({ id, name, members }) => ({
         group: id,
         ...(name === undefined ? {} : { name }),
-        primary: node.primaryOf(id) ?? null,
+        primary: node.admin.failovers.primaryOf(id) ?? null,
         members,
       })),
   }),
@@ -38,6 +38,6 @@ export const changePrimary: Route = {
     const group = Number(path.group);
     if (!Number.isInteger(group)) throw new QuoinError('WRONG_ARGUMENTS', 'a group is named by its number');
     const { to } = body === undefined || body.length === 0 ? {} : readJson(SUCCESSOR, body);
-    return { group, primary: await gateway.node.failover(group, to) };
+    return { group, primary: await gateway.node.admin.failovers.order(group, to) };
   },
 };

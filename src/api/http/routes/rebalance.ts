@@ -30,7 +30,7 @@ export const getMoveProgress: Route = {
   tag: 'Cluster',
   summary: 'How far slots have moved',
   answers: { 200: jsonAnswer('As this node has seen it.', named('MoveProgress')) },
-  handle: ({ gateway }) => progressJson(gateway.node.moveProgress()),
+  handle: ({ gateway }) => progressJson(gateway.node.admin.rebalancer.progress),
 };
 
 export const rebalance: Route = {
@@ -46,7 +46,7 @@ export const rebalance: Route = {
   },
   async handle({ gateway, body, reply }) {
     const { by = 'slots', dryRun = false } = readJson(OPTIONS, body);
-    const plan = await gateway.node.rebalance(by, dryRun);
+    const plan = await gateway.node.admin.rebalancer.rebalance(by, dryRun);
     return reply.code(dryRun ? 200 : 202).send(planJson(plan, dryRun));
   },
 };
@@ -59,7 +59,7 @@ export const pauseMoves: Route = {
   summary: 'Let no further slot move',
   answers: { 200: jsonAnswer('Paused.', PAUSED) },
   async handle({ gateway }) {
-    await gateway.node.pauseMoves(true);
+    await gateway.node.admin.slots.pause(true);
     return { paused: true };
   },
 };
@@ -72,7 +72,7 @@ export const resumeMoves: Route = {
   summary: 'Let slots move again',
   answers: { 200: jsonAnswer('Resumed.', PAUSED) },
   async handle({ gateway }) {
-    await gateway.node.pauseMoves(false);
+    await gateway.node.admin.slots.pause(false);
     return { paused: false };
   },
 };

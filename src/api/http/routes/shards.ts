@@ -28,13 +28,13 @@ function shardsJson(map: ClusterMap): ShardsView {
 
 /** Throws NOT_SUPPORTED when the cluster has no shards, and STARTING while the node does not know them. */
 export function shardsSeenBy(node: NodeServer): ShardsView {
-  const map = node.map();
+  const map = node.status.map();
   if (node.topology !== 'static')
     throw new QuoinError(
       'NOT_SUPPORTED',
       `the topology of this cluster is ${node.topology}: it has no shards`,
     );
-  if (map === undefined) throw new QuoinError('STARTING', node.state().reason);
+  if (map === undefined) throw new QuoinError('STARTING', node.status.state().reason);
   return shardsJson(map);
 }
 
@@ -43,7 +43,7 @@ export function shardsSeenBy(node: NodeServer): ShardsView {
  * the new ones, or half of the current shards.
  */
 export async function reshard(node: NodeServer, body: unknown): Promise<ShardsView> {
-  return shardsJson(await node.reshard(parseShards(body)));
+  return shardsJson(await node.admin.shards.reshard(parseShards(body)));
 }
 
 export const listShards: Route = {

@@ -65,7 +65,7 @@ export const waitUntilClean: Route = {
   summary: 'Wait until this node holds no keys that belong to others',
   answers: { 200: DONE },
   async handle({ gateway, reply }) {
-    await gateway.node.clean();
+    await gateway.node.admin.clean();
     return reply.type(PLAIN_TYPE).send('OK\n');
   },
 };

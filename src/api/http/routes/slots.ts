@@ -35,7 +35,7 @@ export const getSlots: Route = {
     ),
   },
   handle({ gateway }) {
-    const map = gateway.node.map();
+    const map = gateway.node.status.map();
     return {
       epoch: map?.epoch ?? null,
       owners: map === undefined ? [] : ownedRanges(map.slotOwners),
@@ -54,7 +54,7 @@ export const moveSlots: Route = {
   answers: { 202: jsonAnswer('All moves that are planned now.', MOVES) },
   async handle({ gateway, body, reply }) {
     const { epoch, ...owned } = readJson(PLAN, body);
-    const moves = await gateway.node.moveSlots([owned], epoch);
+    const moves = await gateway.node.admin.slots.plan([owned], epoch);
     return reply.code(202).send({ moves: moves.map(moveJson) });
   },
 };

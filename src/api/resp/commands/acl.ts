@@ -92,7 +92,7 @@ async function deleteUsers(
   const names = new Set(args.map((word) => word.toString('utf8')));
   if (names.has(DEFAULT_USER)) return invalidArgument("The 'default' user cannot be removed");
   const known = [...names].filter((name) => server.access.accountNamed(name) !== undefined);
-  if (known.length > 0) await server.node.removeUsers(known);
+  if (known.length > 0) await server.node.admin.users.remove(known);
   return known.length;
 }
 
@@ -142,14 +142,15 @@ export const acl = container({
       arity: 2,
       since: '6.0.0',
       summary: 'Return all users with their rules.',
-      run: (_client, _args, { node }) => allUsers(node.map()?.users).map((user) => bulk(describeUser(user))),
+      run: (_client, _args, { node }) =>
+        allUsers(node.status.map()?.users).map((user) => bulk(describeUser(user))),
     },
     {
       name: 'users',
       arity: 2,
       since: '6.0.0',
       summary: 'Return the names of all users.',
-      run: (_client, _args, { node }) => allUsers(node.map()?.users).map(({ name }) => bulk(name)),
+      run: (_client, _args, { node }) => allUsers(node.status.map()?.users).map(({ name }) => bulk(name)),
     },
     {
       name: 'getuser',
@@ -159,7 +160,7 @@ export const acl = container({
       summary: 'Return the rules of a user.',
       run(_client, args, { node }) {
         const name = args[0]!.toString('utf8');
-        const user = allUsers(node.map()?.users).find((known) => known.name === name);
+        const user = allUsers(node.status.map()?.users).find((known) => known.name === name);
         return user === undefined ? null : userReply(user);
       },
     },

@@ -224,7 +224,9 @@ export const client = container({
       summary:
         'Return the ids of this node and of its cluster, its HTTP address and its phase, which every user may know.',
       run: (_one, _args, { node }) =>
-        [node.id, node.map()?.clusterId ?? '', node.self().http, node.state().phase].map(bulk),
+        [node.id, node.status.map()?.clusterId ?? '', node.status.self().http, node.status.state().phase].map(
+          bulk,
+        ),
     },
     {
       name: 'quorum',

@@ -26,12 +26,12 @@ function slots(client: ClientSession, _args: readonly Buffer[], server: ServerSt
 
 function shards(client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
   const { node } = server;
-  const status = new Map(node.groupStatus().map((one) => [one.group, one]));
+  const status = new Map(node.status.groupStatus().map((one) => [one.group, one]));
   return shardsOf(node, client.bucket).map((shard) => {
     const local = status.get(shard.group.id)?.local;
     const describe = (one: NodeDescription): Reply => {
       const offset = one.id === node.id ? local?.appliedIndex : local?.matchIndexes[one.id];
-      const connected = one.id === node.id || node.peerConnected(one.id);
+      const connected = one.id === node.id || node.status.peerConnected(one.id);
       const { host, port } = splitAddress(one.resp);
       return new MapReply([
         [bulk('id'), bulk(clusterNodeId(one.id))],
@@ -73,7 +73,7 @@ const LIST_REPLICAS = {
 /** Number of nodes that report a node as failed. This node only knows its own view. */
 function failureReports(_client: ClientSession, args: readonly Buffer[], server: ServerState): Reply {
   const id = args[0]!.toString('latin1');
-  const member = server.node.members().find((one) => clusterNodeId(one.id) === id);
+  const member = server.node.status.membership.states().find((one) => clusterNodeId(one.id) === id);
   if (member === undefined) return unknownNode(args[0]!);
   return member.state === 'dead' ? 1 : 0;
 }

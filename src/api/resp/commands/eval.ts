@@ -57,7 +57,7 @@ function toStore(
   server: ServerState,
   { isHash, isReading }: { readonly isHash: boolean; readonly isReading: boolean },
 ): StoreCall | ErrorReply {
-  const level = server.node.level.inUse;
+  const level = server.node.status.level.inUse;
   const count = integer(words[1]);
   if (count === undefined) return NOT_AN_INTEGER;
   if (count > words.length - WORDS_BEFORE_KEYS)

@@ -48,7 +48,7 @@ export const info: ConnectionCommand = {
     const render = (): VerbatimReply => renderInfo(server, args, client.account.rights);
     const mustCount =
       parseSections(args).has('keyspace') &&
-      node.state().phase === 'serving' &&
+      node.status.state().phase === 'serving' &&
       (args.length > 0 || !keyCounter.isRecent);
     return mustCount ? keyCounter.refresh().then(render) : render();
   },

@@ -21,7 +21,7 @@ function usage(client: ClientSession, args: readonly Buffer[]): Reply | typeof A
 
 function stats(_client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
   const { node } = server;
-  const { memoryBytes, dataBytes } = node.counters();
+  const { memoryBytes, dataBytes } = node.status.counters();
   const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
   const rows: [string, Reply][] = [
     ['peak.allocated', process.resourceUsage().maxRSS * 1024],
@@ -66,7 +66,7 @@ export const memory = container({
       since: '4.0.0',
       summary: 'Return advice about memory.',
       run(_client, _args, server) {
-        const { dataBytes } = server.node.counters();
+        const { dataBytes } = server.node.status.counters();
         return new VerbatimReply(
           dataBytes === 0
             ? 'This node holds no data yet; there is nothing to judge.'

@@ -21,7 +21,7 @@ function publishing(details: Details, isSharded: boolean): ConnectionCommand {
       const [channel, payload] = args as [Buffer, Buffer];
       return (
         refusalOfChannels([channel], limits) ??
-        new PipelinedReply(node.channels.publish(channel, payload, isSharded))
+        new PipelinedReply(node.data.channels.publish(channel, payload, isSharded))
       );
     },
   };

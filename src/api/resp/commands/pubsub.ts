@@ -18,7 +18,7 @@ function activeChannels(name: string, since: string, kind: SubscriptionKind): Ru
         return invalidArgument(
           `unknown subcommand or wrong number of arguments for '${name.toUpperCase()}'. Try PUBSUB HELP.`,
         );
-      const names = await node.channels.names(kind);
+      const names = await node.data.channels.names(kind);
       if (pattern === undefined) return names;
       const glob = new GlobPattern(pattern);
       return names.filter((channel) => glob.matches(channel));
@@ -35,7 +35,7 @@ function subscriberCounts(name: string, since: string, kind: SubscriptionKind): 
     summary: 'Return these channels, each with the number of its subscribers; patterns do not count.',
     async run(_client, args, { node }) {
       if (args.length === 0) return [];
-      const counts = await node.channels.countsOf(kind, args);
+      const counts = await node.data.channels.countsOf(kind, args);
       return args.flatMap((channel, index): Reply[] => [channel, counts[index] ?? 0]);
     },
   };
@@ -55,7 +55,7 @@ export const pubsub = container({
       arity: 2,
       since: '2.8.0',
       summary: 'Return the number of patterns that have subscribers.',
-      run: async (_client, _args, { node }) => (await node.channels.names('pattern')).length,
+      run: async (_client, _args, { node }) => (await node.data.channels.names('pattern')).length,
     },
     subscriberCounts('numsub', '2.8.0', 'channel'),
     activeChannels('shardchannels', '7.0.0', 'shard'),

@@ -9,8 +9,8 @@ import { bulk } from '../words.js';
 /** A node that leads any group is a master, with the other members as replicas. Otherwise it is a replica. */
 function roleOf(_client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
   const { node } = server;
-  const nodes = new Map((node.map()?.nodes ?? []).map((one) => [one.id, one]));
-  const groups = node.groupStatus().filter((group) => group.local !== undefined);
+  const nodes = new Map((node.status.map()?.nodes ?? []).map((one) => [one.id, one]));
+  const groups = node.status.groupStatus().filter((group) => group.local !== undefined);
   const led = groups.filter((group) => group.leader === node.id);
   const followed = groups.find((group) => group.leader !== undefined && group.leader !== node.id);
   const leader = followed?.leader === undefined ? undefined : nodes.get(followed.leader);

@@ -28,7 +28,7 @@ export const script = container({
       precedesTransaction: true,
       run(client, [source], { node }) {
         const refusal =
-          refusalOfBucket(client) ?? refusalOfSource(hashOf(source!), source!, node.level.inUse);
+          refusalOfBucket(client) ?? refusalOfSource(hashOf(source!), source!, node.status.level.inUse);
         return refusal ?? client.link.request(quoinLoadScript, [source!]);
       },
     },

@@ -8,13 +8,13 @@ import { integer } from '../words.js';
 
 function findBucket(wanted: number | string, server: ServerState): BucketDescription | ErrorReply {
   const { node } = server;
-  const bucket = typeof wanted === 'number' ? node.bucketById(wanted) : node.bucketByName(wanted);
+  const bucket = typeof wanted === 'number' ? node.data.bucketById(wanted) : node.data.bucketByName(wanted);
   if (bucket !== undefined) return bucket;
   // A node that is starting may not know the bucket yet.
   const starting = server.serving ? undefined : server.checkStarting();
   if (starting !== undefined) return starting;
   return typeof wanted === 'number'
-    ? describeMissingDatabase(wanted, node.map()?.buckets ?? [])
+    ? describeMissingDatabase(wanted, node.status.map()?.buckets ?? [])
     : ErrorReply.of('UNKNOWN_BUCKET', `no such bucket '${wanted.slice(0, 128)}'`);
 }
 

@@ -38,7 +38,7 @@ export function waitForReplicas(
     return link.idle().then(() => copies - 1);
   }
   const slot = placesOf(bucket).slotOf(client.lastWrittenKey ?? NO_KEY);
-  return link.idle().then(() => node.waitForReplicas(slot, Math.max(0, replicas), timeoutMs, bucket));
+  return link.idle().then(() => node.data.waitForReplicas(slot, Math.max(0, replicas), timeoutMs, bucket));
 }
 
 export const wait: ConnectionCommand = {

@@ -54,7 +54,7 @@ export class TrackedBucket {
   }
 
   #open(): Watch {
-    const watch = this.#node.watch(this.#bucket, Buffer.alloc(0), undefined, () => {
+    const watch = this.#node.data.watch(this.#bucket, Buffer.alloc(0), undefined, () => {
       if (this.#isTaking) return;
       this.#isTaking = true;
       queueMicrotask(() => this.#take());
@@ -91,7 +91,7 @@ export class TrackedBucket {
   }
 
   #take(): void {
-    const held = this.#node.channels.mapBarrier.wait();
+    const held = this.#node.data.channels.mapBarrier.wait();
     if (held !== undefined) {
       void held.then(() => this.#take());
       return;

@@ -1,0 +1,131 @@
+/** The entry point for clients' requests. It counts them, rejects those that the node cannot serve, and routes the others. */
+
+import { asError, QuoinError } from '../base/errors.js';
+import { placesOf } from '../base/key-places.js';
+import { levelOf } from '../base/levels.js';
+import type { NodeDescription } from '../cluster/map.js';
+import type { Request, Route } from '../replication/request.js';
+import { refusalAtLevel } from '../store/command-levels.js';
+import { replicasAwaited } from '../store/replication/primary.js';
+import type { BucketDescription } from '../store/types.js';
+import type { NodeLife } from './life.js';
+import type { NodeParts } from './parts.js';
+import { notCoordinator, unavailable } from './refusals.js';
+import type { ClientTraffic } from './traffic/client-traffic.js';
+import type { DataApi } from './types.js';
+import type { RunningWait } from './waits/wait.js';
+import type { Watch } from './watches/watch.js';
+import { keysWrittenSince, type LogPositions, positionsNow, type WrittenKeys } from './written-keys.js';
+
+export class DataService implements DataApi {
+  readonly channels: DataApi['channels'];
+  readonly scriptNode: DataApi['scriptNode'];
+  readonly loop: DataApi['loop'];
+  readonly #life: NodeLife;
+  readonly #parts: NodeParts;
+  readonly #self: NodeDescription;
+  readonly #traffic: ClientTraffic;
+  readonly #coordinates: boolean;
+
+  constructor(life: NodeLife, self: NodeDescription, traffic: ClientTraffic) {
+    const { parts } = life;
+    this.channels = parts.channels;
+    this.scriptNode = parts.scriptNode;
+    this.loop = parts.pump;
+    this.#life = life;
+    this.#parts = parts;
+    this.#self = self;
+    this.#traffic = traffic;
+    this.#coordinates = self.roles.includes('coordinator');
+  }
+
+  submit(request: Request): void {
+    const { router, level, waits } = this.#parts;
+    this.#life.noteActivity();
+    const ofBucket = this.#traffic.ofBucket(request.bucket.id);
+    if (request.definition.isWrite) {
+      router.writes++;
+      ofBucket.writes++;
+    } else {
+      router.reads++;
+      ofBucket.reads++;
+    }
+    if (this.#life.phase !== 'serving') request.completion.complete(unavailable(this.#life));
+    else if (!this.#coordinates) request.completion.complete(notCoordinator(this.#self, this.#life));
+    else {
+      try {
+        const { definition, args, completion } = request;
+        const refusal = level.isBelowRelease ? refusalAtLevel(definition, args, level.inUse) : undefined;
+        if (refusal === undefined)
+          router.submit(waits.comesBefore(request) ? { ...request, ordered: true } : request);
+        else completion.complete(refusal);
+      } catch (error) {
+        this.#life.fail(asError(error));
+      }
+    }
+  }
+
+  wait(request: Request, route: Route = this): RunningWait | undefined {
+    const { waits, level } = this.#parts;
+    // `submit` rejects the request in these cases.
+    if (this.#life.phase !== 'serving' || !this.#coordinates || levelOf(request.definition) > level.inUse) {
+      this.submit(request);
+      return undefined;
+    }
+    this.#life.noteActivity();
+    return waits.open(request, route);
+  }
+
+  watch(bucket: BucketDescription, prefix: Buffer, after: string | undefined, onEvents: () => void): Watch {
+    const { phase, reason, failure } = this.#life;
+    if (phase !== 'serving')
+      throw failure ?? new QuoinError(phase === 'stopping' ? 'SHUTTING_DOWN' : 'STARTING', reason);
+    return this.#parts.watches.open(bucket, prefix, after, onEvents);
+  }
+
+  bucketByName(name: string): BucketDescription | undefined {
+    return this.#parts.known.bucketsByName.get(name);
+  }
+
+  bucketById(id: number): BucketDescription | undefined {
+    return this.#parts.known.bucketsById.get(id);
+  }
+
+  locate(slot: number, bucket?: BucketDescription): ReturnType<DataApi['locate']> {
+    const group = this.#parts.known.current?.slotOwners[slot] ?? 0;
+    return { group, leader: this.#parts.logs.leaderOf(group, bucket) };
+  }
+
+  keysWritten(bucket: BucketDescription, since?: LogPositions): WrittenKeys | undefined {
+    const led = this.#parts.logs.ledFor(bucket.replication);
+    return since === undefined
+      ? { keys: [], positions: positionsNow(led) }
+      : keysWrittenSince(led, bucket.id, since);
+  }
+
+  leadsKey(bucket: BucketDescription, key: Buffer): boolean {
+    const slot = placesOf(bucket).slotOf(key);
+    return this.#parts.logs.ledFor(bucket.replication).some(({ machine }) => machine.slotTable.isHeld(slot));
+  }
+
+  async waitForReplicas(
+    slot: number,
+    replicas: number,
+    timeoutMs: number,
+    bucket?: BucketDescription,
+  ): Promise<number> {
+    const { group } = this.locate(slot);
+    const { members = [this.#self.id], loggers = [] } =
+      this.#parts.known.current?.groups.find(({ id }) => id === group) ?? {};
+    // An acknowledged write is on a majority of the members, and only the leader knows of further copies. The majority may
+    // include log replicas, which hold no data.
+    const guaranteed =
+      bucket?.primary === undefined
+        ? Math.floor((members.length + loggers.length) / 2) - loggers.length
+        : Math.min(replicasAwaited(bucket), members.length - 1);
+    const copies = this.#parts.logs.copiesOfCommitted(this.#parts.logs.logOf(group, bucket?.replication));
+    if (copies === undefined) return guaranteed;
+    await this.#parts.conditions.until(() => (copies() ?? replicas) >= replicas, timeoutMs);
+    return copies() ?? guaranteed;
+  }
+}
