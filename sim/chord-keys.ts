@@ -13,7 +13,7 @@ import { slotOf } from '../src/base/slots.js';
 import { firstMap } from '../src/cluster/formation.js';
 import type { ClusterMap, NodeDescription } from '../src/cluster/map.js';
 import type { MapChange } from '../src/cluster/map-change.js';
-import type { RepairGroup } from '../src/protocol/anti-entropy/types.js';
+import type { RepairGroup } from '../src/protocol/anti-entropy/repair-groups.js';
 import type { NodeId } from '../src/protocol/log-core.js';
 import { composeVersion } from '../src/protocol/time/hybrid-clock.js';
 import { ReplicaSets } from '../src/replication/quorum/replica-sets.js';

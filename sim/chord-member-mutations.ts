@@ -1,6 +1,6 @@
 /** Planted bugs in rings whose members leave, die and join (see `mutations.ts`). */
 import { Refill } from '../src/protocol/anti-entropy/refill.js';
-import type { RepairGroup } from '../src/protocol/anti-entropy/types.js';
+import type { RepairGroup } from '../src/protocol/anti-entropy/repair-groups.js';
 import { Place } from '../src/protocol/chord/place.js';
 import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';

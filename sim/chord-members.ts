@@ -9,7 +9,8 @@
  */
 import type { ClusterMap } from '../src/cluster/map.js';
 import { ringPositionOf } from '../src/placement/ring.js';
-import { type ClusterNode, hasLeft, type SimulatedCluster } from './cluster.js';
+import { hasLeft, type SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import type { SeededRandom } from './random.js';
 
 /** The ring keeps at least this number of members, the number of a key's replicas. */

@@ -9,7 +9,7 @@
 
 import { asError, InvariantViolation, QuoinError } from '../src/base/errors.js';
 import { placesOf } from '../src/base/key-places.js';
-import { levelOf, type Release } from '../src/base/levels.js';
+import { levelOf } from '../src/base/levels.js';
 import { slotOf } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
 import type { NodeServer } from '../src/server/types.js';
@@ -17,6 +17,7 @@ import { commandByName } from '../src/store/registry.js';
 import type { Checkers } from './checkers/checkers.js';
 import { SimulationViolation } from './checkers/violation.js';
 import type { Answer, Attempt, Gate, SimulatedClient } from './client.js';
+import type { ClusterNode } from './cluster-node.js';
 import { type DiskImage, SimulatedDisk } from './disk.js';
 import { SimulatedMachine } from './env.js';
 import type { CrashMode } from './inode.js';
@@ -43,39 +44,6 @@ const CLIENT_LATENCY_MS = 0.2;
 const RESTART_MS = 500;
 /** Time after which the last messages of a node have arrived. Its disk is not exchanged before. */
 const MISPLACING_MS = 5_000;
-
-export interface ClusterNode {
-  readonly index: number;
-  /** Another node may take over the machine on a ring, under another id. */
-  id: string;
-  readonly machine: SimulatedMachine;
-  readonly storage: NodeStorage;
-  state: 'down' | 'starting' | 'running';
-  server: NodeServer | undefined;
-  /** The release that the node runs, or starts with next. */
-  release: Release;
-  /** Why the server has failed. */
-  failure: Error | undefined;
-  lives: number;
-  /** When the present process was started. */
-  startedAtMs: number;
-  /** Reverses the bit that was flipped on the disk. */
-  undoFlip: (() => void) | undefined;
-  /** Number of failed syncs at the start of this life. Further ones excuse a failure of the node. */
-  excusedFailures: number;
-  /** The operator does not restart this node. */
-  retired: boolean;
-  /** The node joins an existing cluster. */
-  joins: boolean;
-  /** The node was told to leave. */
-  isLeaving: boolean;
-  /** The node is not restarted before this time. */
-  awayUntilMs: number;
-  /** The disk was replaced by an empty one. */
-  wiped: boolean;
-  readonly misplaced: MisplacedDisk;
-  readonly underWay: Set<Underway>;
-}
 
 /** Returns whether the node ended because it has left the cluster. */
 export function hasLeft({ failure }: Pick<ClusterNode, 'failure'>): boolean {

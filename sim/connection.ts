@@ -6,8 +6,9 @@
  */
 import type { Link, LinkCloseReason, LinkEvents } from '../src/env/env.js';
 import { nodeOfAddress } from './addresses.js';
-import type { SimulatedFabric } from './network.js';
-import type { ScheduledEvent, SimulatedProcess } from './scheduler.js';
+import type { NetworkCounters, NetworkFaults } from './network-faults.js';
+import type { SeededRandom } from './random.js';
+import type { ScheduledEvent, Scheduler, SimulatedProcess } from './scheduler.js';
 
 /** A dial without an answer fails after this time. */
 const DIAL_TIMEOUT_MS = 2_000;
@@ -15,6 +16,24 @@ const DIAL_TIMEOUT_MS = 2_000;
 const KEEPALIVE_MS = 5_000;
 /** Queued bytes of one link above which `send` answers false. */
 const HIGH_WATER_BYTES = 1024 * 1024;
+/** What a connection needs of the network that carries it (`SimulatedFabric`). */
+interface ConnectionFabric {
+  readonly scheduler: Scheduler;
+  readonly random: SeededRandom;
+  readonly faults: NetworkFaults;
+  readonly counters: NetworkCounters;
+  readonly bindings: ReadonlyMap<string, Binding>;
+  readonly connections: Set<Connection>;
+  latencyMs(): number;
+  isBlocked(from: number, to: number): boolean;
+}
+
+export interface Binding {
+  readonly process: SimulatedProcess;
+  readonly accept: (link: Link) => LinkEvents;
+  readonly links: Set<Connection>;
+}
+
 /** One end of a connection, as its process sees it, with the frames on their way to it. */
 class Endpoint implements Link {
   readonly remoteAddress: string;
@@ -170,14 +189,14 @@ class Endpoint implements Link {
 
 /** A connection from its dial to its end. */
 export class Connection {
-  readonly fabric: SimulatedFabric;
+  readonly fabric: ConnectionFabric;
   readonly dialled: Endpoint;
   /** The far end. Its process is known once the connection is accepted. */
   readonly accepted: Endpoint;
   readonly #address: string;
   #keepalive: ScheduledEvent | undefined;
 
-  constructor(fabric: SimulatedFabric, process: SimulatedProcess, address: string, events: LinkEvents) {
+  constructor(fabric: ConnectionFabric, process: SimulatedProcess, address: string, events: LinkEvents) {
     this.fabric = fabric;
     this.#address = address;
     this.dialled = new Endpoint(this, process, address, events);

@@ -9,7 +9,8 @@
 import { SLOT_COUNT, slotOf } from '../src/base/slots.js';
 import type { EventualKeys } from './checkers/eventual-keys.js';
 import { SimulationViolation } from './checkers/violation.js';
-import type { ClusterNode, SimulatedCluster } from './cluster.js';
+import type { SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import { clockAheadMs, type Swarm } from './swarm.js';
 import { recordOf } from './workloads/eventual.js';
 

@@ -10,7 +10,8 @@
  */
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../src/base/slots.js';
 import { SimulationViolation } from './checkers/violation.js';
-import type { ClusterNode, SimulatedCluster } from './cluster.js';
+import type { SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import type { SimulatedDiskContents } from './disk-store.js';
 import { MajorityLoss } from './majority-loss.js';
 import type { SeededRandom } from './random.js';

@@ -10,16 +10,15 @@ import { invariant, QuoinError } from '../src/base/errors.js';
 import { recordChecksum } from '../src/engine/checksum.js';
 import { RecordDamaged, shownKey } from '../src/engine/damage.js';
 import { RecordTable } from '../src/engine/memory/record-table.js';
+import type { EngineRecord, TokenRange } from '../src/engine/record.js';
 import type {
   DamageVisitor,
   DiskBatch,
   DiskStore,
   DiskTable,
   EngineKind,
-  EngineRecord,
   RecordSummary,
   ScanVisitor,
-  TokenRange,
 } from '../src/engine/types.js';
 import type { Clock } from '../src/env/env.js';
 

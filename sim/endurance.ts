@@ -7,7 +7,8 @@
  * - A broken link: two nodes, one of which leads a group, cannot reach each other in one or both directions. All other nodes
  *   reach both.
  */
-import type { ClusterNode, SimulatedCluster } from './cluster.js';
+import type { SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import type { SeededRandom } from './random.js';
 import type { LastingFault, Swarm } from './swarm.js';
 

@@ -9,7 +9,8 @@
  * Only one node ever loses a given slot, so all others have it, even after crashes.
  */
 import { DataReplica } from '../src/replication/log/data-replica.js';
-import type { ClusterNode, SimulatedCluster } from './cluster.js';
+import type { SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import { nodeOf } from './observe.js';
 import { patchMethod } from './patch.js';
 import type { SeededRandom } from './random.js';

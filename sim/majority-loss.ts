@@ -7,7 +7,8 @@
  */
 import { memberIdOf, votersOf } from '../src/cluster/map.js';
 import type { LogView } from '../src/replication/log/group-status.js';
-import type { ClusterNode, SimulatedCluster } from './cluster.js';
+import type { SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import type { SeededRandom } from './random.js';
 import type { StorageImage } from './storage.js';
 

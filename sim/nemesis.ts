@@ -3,7 +3,8 @@
  * of fault has its own timer and its own generator, so that one does not affect another.
  */
 import { votersOf } from '../src/cluster/map.js';
-import type { ClusterNode, SimulatedCluster } from './cluster.js';
+import type { SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import { fillDisks } from './full-disks.js';
 import type { CrashMode } from './inode.js';
 import type { SeededRandom } from './random.js';

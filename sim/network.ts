@@ -10,47 +10,10 @@
  */
 import { QuoinError } from '../src/base/errors.js';
 import type { Link, LinkEvents, Listener, Network } from '../src/env/env.js';
-import { Connection } from './connection.js';
+import { type Binding, Connection } from './connection.js';
+import { CALM_NETWORK, type NetworkCounters, type NetworkFaults } from './network-faults.js';
 import type { SeededRandom } from './random.js';
 import type { Scheduler, SimulatedProcess } from './scheduler.js';
-
-export interface NetworkFaults {
-  readonly minimumLatencyMs: number;
-  readonly meanExtraLatencyMs: number;
-  /** Probability that a frame takes `slowFrameMs` longer. The frames behind it wait, as in a stream. */
-  readonly slowFrameRate: number;
-  readonly slowFrameMs: number;
-  /** Probability, for each frame, that its link is reset. */
-  readonly resetRate: number;
-  readonly dropRate: number;
-  readonly duplicateRate: number;
-  readonly reorderRate: number;
-}
-
-export const CALM_NETWORK: NetworkFaults = {
-  minimumLatencyMs: 0.1,
-  meanExtraLatencyMs: 0.3,
-  slowFrameRate: 0,
-  slowFrameMs: 0,
-  resetRate: 0,
-  dropRate: 0,
-  duplicateRate: 0,
-  reorderRate: 0,
-};
-
-export interface NetworkCounters {
-  frames: number;
-  drops: number;
-  duplicates: number;
-  reorders: number;
-  resets: number;
-}
-
-interface Binding {
-  readonly process: SimulatedProcess;
-  readonly accept: (link: Link) => LinkEvents;
-  readonly links: Set<Connection>;
-}
 
 /** The whole network. */
 export class SimulatedFabric {

@@ -8,44 +8,12 @@
  *   results can still be judged: replicas agree, existing data is intact, and older writes exist.
  */
 import { LIMITS } from '../src/base/limits.js';
-import type { ClusterNode } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import type { CrashMode } from './inode.js';
 import type { Swarm } from './swarm.js';
 
-/** Longer than any run, so that a node waits for the others for as long as necessary. */
-const PATIENCE_MS = 3_600_000;
 /** No sync takes longer than this multiple of the mean, except on stalled disks. */
 const LONGEST_SYNC = 30;
-
-/** Removes faults that would lose more than a power failure does. */
-export function withLaterSync(swarm: Swarm): Swarm {
-  if (swarm.sync === 'always') return { ...swarm, blackoutEveryMs: 0 };
-  const kept = {
-    ...swarm,
-    limits: { ...swarm.limits, powerLossPatienceMs: PATIENCE_MS },
-    // A lost disk or a failed sync loses more than unsynced writes.
-    disk: { ...swarm.disk, syncFailureRate: 0 },
-    wipeWithinMs: 0,
-    bitFlipRate: 0,
-    misplaceEveryMs: 0,
-    rotEveryMs: 0,
-    healOnlyMajority: false,
-  };
-  if (swarm.blackoutEveryMs === 0) return kept;
-  return {
-    ...kept,
-    disk: { ...kept.disk, slowSyncRate: 0 },
-    diskStallEveryMs: 0,
-    loseSlotsEveryMs: 0,
-    // Nodes that all start at once may agree on the time of a wrong clock.
-    wrongClockMs: 0,
-    registerClients: 0,
-    counterClients: 0,
-    expiryClients: 0,
-    bucketClients: 0,
-    evictingClients: 0,
-  };
-}
 
 export class Power {
   readonly #swarm: Swarm;

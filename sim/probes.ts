@@ -4,7 +4,8 @@
  * are covered.
  */
 import { SLOT_COUNT, slotOf } from '../src/base/slots.js';
-import type { ClusterNode, SimulatedCluster } from './cluster.js';
+import type { SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import { EVENTUAL_BUCKET } from './node.js';
 
 const RETRY_MS = 100;

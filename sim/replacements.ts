@@ -6,7 +6,8 @@
  * The last node of the cluster is the first spare.
  */
 import type { ClusterMap, NodeDescription } from '../src/cluster/map.js';
-import type { ClusterNode, SimulatedCluster } from './cluster.js';
+import type { SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import type { SeededRandom } from './random.js';
 
 const LOOK_MS = 100;

@@ -1,9 +1,10 @@
 /** Reads the intact data of a simulated store with damaged pages, and makes a new store from it with the code for real ones. */
 import { TOKEN_END } from '../src/base/slots.js';
 import { rebuildSide } from '../src/engine/rebuild-side.js';
+import type { TokenRange } from '../src/engine/record.js';
 import { copySalvaged, type RebuildReport, type SalvagedStore } from '../src/engine/salvaged-store.js';
 import { bucketOfTable } from '../src/engine/table-names.js';
-import type { DiskWrite, EngineKind, TokenRange } from '../src/engine/types.js';
+import type { DiskWrite, EngineKind } from '../src/engine/types.js';
 import type { Clock } from '../src/env/env.js';
 import { SimulatedDiskContents, SimulatedDiskStore, SimulatedDiskTable } from './disk-store.js';
 import { SimulatedSideStore } from './side-store.js';

@@ -13,8 +13,7 @@ import type { ReplicationName } from '../src/store/replication/index.js';
 import type { TopologyName } from '../src/topology/names.js';
 import type { DiskFaults } from './disk.js';
 import type { LimitChanges } from './limits.js';
-import type { NetworkFaults } from './network.js';
-import { withLaterSync } from './power.js';
+import type { NetworkFaults } from './network-faults.js';
 import type { SeededRandom } from './random.js';
 
 /** The configuration of eventual buckets. */
@@ -585,4 +584,37 @@ export function describeSwarm(swarm: Swarm): Record<string, number | string | bo
   };
   add('', swarm);
   return flat;
+}
+
+/** Longer than any run, so that a node waits for the others for as long as necessary. */
+const POWER_LOSS_PATIENCE_MS = 3_600_000;
+
+/** Removes faults that would lose more than a power failure does (`power.ts`). */
+function withLaterSync(swarm: Swarm): Swarm {
+  if (swarm.sync === 'always') return { ...swarm, blackoutEveryMs: 0 };
+  const kept = {
+    ...swarm,
+    limits: { ...swarm.limits, powerLossPatienceMs: POWER_LOSS_PATIENCE_MS },
+    // A lost disk or a failed sync loses more than unsynced writes.
+    disk: { ...swarm.disk, syncFailureRate: 0 },
+    wipeWithinMs: 0,
+    bitFlipRate: 0,
+    misplaceEveryMs: 0,
+    rotEveryMs: 0,
+    healOnlyMajority: false,
+  };
+  if (swarm.blackoutEveryMs === 0) return kept;
+  return {
+    ...kept,
+    disk: { ...kept.disk, slowSyncRate: 0 },
+    diskStallEveryMs: 0,
+    loseSlotsEveryMs: 0,
+    // Nodes that all start at once may agree on the time of a wrong clock.
+    wrongClockMs: 0,
+    registerClients: 0,
+    counterClients: 0,
+    expiryClients: 0,
+    bucketClients: 0,
+    evictingClients: 0,
+  };
 }

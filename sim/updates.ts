@@ -16,7 +16,8 @@ import { commandById } from '../src/store/registry.js';
 import { isSlotEntry } from '../src/store/slots/slot-entries.js';
 import { Administration } from '../src/topology/managed/administration.js';
 import { SimulationViolation } from './checkers/violation.js';
-import type { ClusterNode, SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
+import type { CrashMode } from './inode.js';
 import { patchHidden, undoAll } from './patch.js';
 import type { SeededRandom } from './random.js';
 
@@ -35,9 +36,19 @@ export function isTooOld({ release }: Pick<ClusterNode, 'release'>, error: unkno
   return error.message.includes(`is at level ${NEWER_LEVEL}`);
 }
 
+/** What the operator does with a `SimulatedCluster`. */
+interface UpdatedCluster {
+  readonly nodes: readonly ClusterNode[];
+  later(delayMs: number, callback: () => void): void;
+  within(id: string, work: () => void): void;
+  kill(node: ClusterNode, mode: CrashMode): void;
+  startLater(node: ClusterNode, delayMs: number): void;
+  report(error: unknown): void;
+}
+
 export class Updates {
   readonly counters = { updatedNodes: 0, nodesTakenBack: 0, raisedUnderFaults: 0 };
-  readonly #cluster: SimulatedCluster;
+  readonly #cluster: UpdatedCluster;
   readonly #random: SeededRandom;
   readonly #everyMs: number;
   /** Nodes that have been given the newer release at some time. */
@@ -47,7 +58,7 @@ export class Updates {
   #isStopped = false;
 
   /** `everyMs` is the mean time between two restarts; 0: all nodes run one release. */
-  constructor(cluster: SimulatedCluster, random: SeededRandom, everyMs: number) {
+  constructor(cluster: UpdatedCluster, random: SeededRandom, everyMs: number) {
     this.#cluster = cluster;
     this.#random = random;
     this.#everyMs = everyMs;

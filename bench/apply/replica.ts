@@ -19,11 +19,12 @@ import { integerText } from '../../src/store/arguments.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import { quoinGuard } from '../../src/store/commands/quoin-effects.js';
+import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
 import { commandByName } from '../../src/store/registry.js';
 import { ErrorReply } from '../../src/store/reply.js';
 import { createStateMachine } from '../../src/store/state-machine.js';
 import { mayRunScript } from '../../src/store/trial/runs-script.js';
-import type { BucketDescription, GroupStateMachine } from '../../src/store/types.js';
+import type { BucketDescription } from '../../src/store/types.js';
 
 const BUCKET: BucketDescription = {
   id: 0,

@@ -2,12 +2,13 @@
 import { existsSync } from 'node:fs';
 import { UsageError } from '../load/options.js';
 import type { SystemName } from '../systems/system.js';
-import { COMPARE_USAGE, type CompareOptions, parseCompareOptions } from './options.js';
+import { COMPARE_USAGE, parseCompareOptions } from './options.js';
 import { listMeasuredSystems, listPackages } from './packages.js';
 import type { Part, Run } from './part.js';
 import { PARTS } from './parts.js';
 import { renderResults, resultsOf, storeResults } from './results.js';
 import { measureThroughput } from './throughput.js';
+import type { CompareOptions } from './types.js';
 
 /** A file of each Debian package, which shows whether the package is installed. */
 const PACKAGE_FILES: Readonly<Record<string, string>> = {

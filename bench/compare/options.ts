@@ -4,15 +4,13 @@ import { parseArgs } from 'node:util';
 import { ENGINES } from '../../src/engine/engines.js';
 import type { SyncMode } from '../../src/log/types.js';
 import { EVALUATION } from '../evaluation/evaluation.js';
-import type { GrowthOptions } from '../growth/growth.js';
-import type { Machines } from '../load/machine-cluster.js';
 import { supervisorLogin } from '../load/machines.js';
 import { parseSupervisors, UsageError } from '../load/options.js';
-import type { ScaleOptions } from '../scale/scale.js';
-import { SYSTEM_NAMES, type SystemName } from '../systems/system.js';
+import { SYSTEM_NAMES } from '../systems/system.js';
 import { SCRIPT_MEASURES, THROUGHPUT_MEASURES } from './measures.js';
 import { PARTS } from './parts.js';
 import { RESULTS_DIRECTORY } from './results.js';
+import type { CompareOptions } from './types.js';
 
 /** What `--only` knows, in the order in which it runs. */
 export const MEASURE_NAMES: readonly string[] = [...THROUGHPUT_MEASURES, ...PARTS].map(({ name }) => name);
@@ -23,53 +21,6 @@ const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
   scripts: SCRIPT_MEASURES.map(({ name }) => name),
   security: ['users', 'tls'],
 };
-
-export interface CompareOptions {
-  readonly only: ReadonlySet<string>;
-  readonly systems: ReadonlySet<SystemName>;
-  /** `storage.sync` of Quoin's nodes, for the rates and the failover. */
-  readonly sync: SyncMode;
-  readonly rounds: number;
-  /** Requests of an unpipelined run; pipelined runs take four times as many. */
-  readonly requests: number;
-  /** A run gets more requests if it would take less time, as estimated from its warm-up. */
-  readonly leastSeconds: number;
-  /** Number of uncounted requests of the same kind before each run. Pipelined runs have four times as many. */
-  readonly warmUpRequests: number;
-  /** Where the nodes and clients of the evaluation run. Absent: on this machine. */
-  readonly machines?: Machines | undefined;
-  /** Duration of each load of the evaluation, the optimizations and the limits. */
-  readonly loadMs: number;
-  /** Duration of each load of `strings`, `types`, `sizes` and `valkey`. */
-  readonly seconds: number;
-  /** `storage.checkpointInterval` of Quoin's nodes in `types` and `sizes`. */
-  readonly checkpointSeconds: number;
-  /** Number of keys, fields or members that the loads of `strings`, `types` and `valkey` overwrite. */
-  readonly overwrittenKeys: number;
-  /** Directory for the results. Absent: they are only printed. */
-  readonly results: string | undefined;
-  /** Duration of each measurement of `client` and `grpc`. */
-  readonly clientTurnMs: number;
-  readonly kills: number;
-  readonly etcdKills: number;
-  /** Number of keys of the measure `repair`, and how long it waits for equal replicas. */
-  readonly repairKeys: number;
-  readonly repairLimitMs: number;
-  /** Duration of each run of the measure `slow-replica`. */
-  readonly slowReplicaSeconds: number;
-  /** Number of keys of the measure `moving`, with 1 KB each. */
-  readonly movingKeys: number;
-  /** Number of keys that the measure `engines` writes to each node. */
-  readonly engineKeys: number;
-  /** Elements of each large collection of the measures `sizes` and `footprint`. */
-  readonly typeElements: number;
-  readonly growth: GrowthOptions;
-  readonly scale: ScaleOptions;
-  readonly seeds: number;
-  readonly seedSteps: number;
-  readonly format: 'text' | 'json' | 'markdown';
-  readonly progress: boolean;
-}
 
 /**
  * With several threads, as in cluster mode, redis-benchmark checks only every quarter of a second whether it has finished. A run

@@ -2,9 +2,9 @@
 import { SYSTEMS } from '../systems/index.js';
 import type { System } from '../systems/system.js';
 import { THROUGHPUT_MEASURES } from './measures.js';
-import type { CompareOptions } from './options.js';
 import type { Part } from './part.js';
 import { PARTS } from './parts.js';
+import type { CompareOptions } from './types.js';
 
 /** Returns the chosen systems that at least one chosen measure runs. */
 export function listMeasuredSystems({ only, systems }: CompareOptions): readonly System[] {

@@ -1,8 +1,8 @@
 /** The contract of a part of the benchmarks, which is measured, stored and shown by itself. Another part is a line in `parts.ts`. */
 import type { Plot } from '../support/plot.js';
 import type { SystemName } from '../systems/system.js';
-import type { CompareOptions } from './options.js';
 import type { Table } from './table.js';
+import type { CompareOptions } from './types.js';
 
 /** What a part is measured with. */
 export interface Run {

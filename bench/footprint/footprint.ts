@@ -2,8 +2,8 @@
  * The part `footprint`: memory for each key and for each element, beside Redis. A new server is filled with one type and left idle until
  * it has written everything back and returned unused memory. The figure is the growth of its process, divided by the elements.
  */
-import type { CompareOptions } from '../compare/options.js';
 import type { Part } from '../compare/part.js';
+import type { CompareOptions } from '../compare/types.js';
 import { DATA_TYPES, type DataType, fillTo } from '../support/elements.js';
 import { freeBasePort, quoinPortOffsets } from '../support/ports.js';
 import type { RunningProcess } from '../support/processes.js';

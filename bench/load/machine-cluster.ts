@@ -11,7 +11,7 @@ import { SupervisorClient, type SupervisorReport } from '../../src/cli/superviso
 import { serves } from '../../src/cli/up/probe.js';
 import type { Login } from '../../src/client/login.js';
 import { type LoadResult, resultOf, type SecondFigures } from './generator.js';
-import type { Target } from './options.js';
+import type { Target } from './routes.js';
 import { LoadStatistics } from './statistics.js';
 
 const READY_TIMEOUT_MS = 120_000;

@@ -3,15 +3,10 @@ import { parseArgs } from 'node:util';
 import { type HostAndPort, parseAddress } from '../../src/base/address.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../src/client/typed-url.js';
 import { parseDurationMs } from '../../src/server/configuration/units.js';
-import { ROUTES, type Route } from './routes.js';
+import { ROUTES, type Route, type Target } from './routes.js';
 import { DISTRIBUTIONS, type Mix, YCSB_VALUE_BYTES, YCSB_WORKLOADS } from './workload.js';
 
 const YCSB_LETTERS = Object.keys(YCSB_WORKLOADS) as (keyof typeof YCSB_WORKLOADS)[];
-
-export interface Target {
-  readonly host: string;
-  readonly port: number;
-}
 
 export interface LoadOptions {
   /** Clients are spread evenly over these. */

@@ -2,11 +2,15 @@
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import { RespClient } from '../../src/client/resp-client.js';
 import type { RespValue } from '../../src/client/resp-reader.js';
-import type { Target } from './options.js';
 
 /** `leaders`: the leader of each group. `members`: every member, which answers reads itself. */
 export const ROUTES = ['leaders', 'members'] as const;
 export type Route = (typeof ROUTES)[number];
+
+export interface Target {
+  readonly host: string;
+  readonly port: number;
+}
 
 export interface RoutedTarget extends Target {
   /** Not 0 for each slot whose keys the node is asked for. Absent: it is asked for all keys. */

@@ -3,7 +3,6 @@
  * an eventual bucket with r = w = 1 beside Redis Cluster.
  */
 import { THROUGHPUT_MEASURES } from '../compare/measures.js';
-import type { CompareOptions } from '../compare/options.js';
 import type { Part } from '../compare/part.js';
 import {
   type Contender,
@@ -13,6 +12,7 @@ import {
   type Rates,
   tabulateRatios,
 } from '../compare/rounds.js';
+import type { CompareOptions } from '../compare/types.js';
 import { etcd } from '../systems/etcd.js';
 import { eventualOne, quoinDefault } from '../systems/quoin.js';
 import { redisCluster } from '../systems/redis.js';

@@ -2,8 +2,8 @@
  * Checkpoints in the parts `types` and `sizes`. A load of a few seconds would miss a checkpoint that comes once a minute, so by default
  * the nodes begin one during each load.
  */
-import type { CompareOptions } from '../compare/options.js';
 import type { Rates } from '../compare/rounds.js';
+import type { CompareOptions } from '../compare/types.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 
 export interface CheckpointedRates {

@@ -4,9 +4,9 @@
  * Each size has a single node of its own. Replication costs the same at any size, and would hide a part of the difference. The
  * collections of a bucket share one index, so large ones would slow down small ones in the same node.
  */
-import type { CompareOptions } from '../compare/options.js';
 import type { Part } from '../compare/part.js';
 import { type Contender, type Load, measureInRounds, tabulateRatios } from '../compare/rounds.js';
+import type { CompareOptions } from '../compare/types.js';
 import { type DataType, fillTo, VALUE } from '../support/elements.js';
 import {
   type CheckpointedRates,

@@ -2,7 +2,6 @@
  * The part `types`: writes of each type, a rate limiter and BullMQ, beside Redis with two replicas. Quoin has three nodes and the bucket
  * `default`, whose keys live together. Clients connect to its leader, as they connect to the master of Redis.
  */
-import type { CompareOptions } from '../compare/options.js';
 import type { Part } from '../compare/part.js';
 import {
   type Contender,
@@ -11,6 +10,7 @@ import {
   paceByCount,
   tabulateRatios,
 } from '../compare/rounds.js';
+import type { CompareOptions } from '../compare/types.js';
 import { type DataType, fillTo, VALUE } from '../support/elements.js';
 import { loadLimiterScript } from '../support/limiter-script.js';
 import { startReplicated } from '../systems/redis.js';

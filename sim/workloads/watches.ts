@@ -8,7 +8,7 @@ import type { Watch, WatchEvent } from '../../src/server/watches/watch.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { WatchedKeys } from '../checkers/watched-keys.js';
 import { type SimulatedClient, textOf } from '../client.js';
-import type { ClusterNode } from '../cluster.js';
+import type { ClusterNode } from '../cluster-node.js';
 import type { Swarm } from '../swarm.js';
 import { COUNTER_KEYS, type CounterWorkload } from './counters.js';
 import type { FinalRead, Workload } from './workload.js';

@@ -5,7 +5,8 @@
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { PlainReply } from '../base/plain-reply.js';
-import { checkArity, quotedWord } from '../store/arguments.js';
+import { quotedWord } from '../store/arguments.js';
+import { checkArity } from '../store/arity.js';
 import { scoreText } from '../store/collections/scores.js';
 import type { CommandDefinition } from '../store/command.js';
 import { keyCount, keyIndex, shapeOf } from '../store/command-keys.js';

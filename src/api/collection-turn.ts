@@ -9,9 +9,9 @@
 import { QuoinError } from '../base/errors.js';
 import type { Request, Route } from '../replication/request.js';
 import type { NodeServer } from '../server/types.js';
+import type { Waiting } from '../store/command.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../store/reply.js';
 import type { BucketDescription } from '../store/types.js';
-import type { Waiting } from '../store/waiting.js';
 import type { RightsGuard } from './access/rights-guard.js';
 import type { CollectionCall } from './collection-call.js';
 import { errorOfReply } from './gateway.js';

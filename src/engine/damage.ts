@@ -10,7 +10,7 @@
  */
 import { ByteReader, ByteWriter } from '../base/bytes.js';
 import { QuoinError } from '../base/errors.js';
-import type { Engine, EngineRecord, TokenRange } from './types.js';
+import type { EngineRecord, TokenRange } from './record.js';
 
 export interface DamagedPart extends TokenRange {
   /** Key of the damaged record; undefined: it is unknown which keys were there. */
@@ -93,8 +93,12 @@ export function unlessDamaged<Result>(read: () => Result): Result | undefined {
   }
 }
 
+interface RecordSource {
+  get(token: number, key: Buffer): EngineRecord | undefined;
+}
+
 /** Returns the key's record, or undefined if it is absent or damaged. */
-export function wholeRecord(engine: Engine, token: number, key: Buffer): EngineRecord | undefined {
+export function wholeRecord(engine: RecordSource, token: number, key: Buffer): EngineRecord | undefined {
   return unlessDamaged(() => engine.get(token, key));
 }
 

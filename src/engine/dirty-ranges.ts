@@ -7,7 +7,7 @@
  * harm. The number of ranges is chosen when the bitmap is created: a growing bucket gets more with the next checkpoint.
  */
 import { TOKEN_END } from '../base/slots.js';
-import type { TokenRange } from './types.js';
+import type { TokenRange } from './record.js';
 
 const MIN_RANGES = 2 ** 17;
 /** 8 MiB of bits. */

@@ -22,6 +22,7 @@ import type { Damage, RecordDamaged } from './damage.js';
 import { noteName } from './engine-host.js';
 import { isSideEngine } from './engines.js';
 import { DAMAGE_NOTE, RECOUNT_NOTE } from './ledger-engine.js';
+import type { TokenRange } from './record.js';
 import {
   decodeRedo,
   decodeRedoNote,
@@ -33,7 +34,7 @@ import {
 import { REDO_FILES_NOTE, type RedoFiles, type TableRedo } from './redo-files.js';
 import { commitTo } from './salvaged-store.js';
 import type { SideStore, SideWrite } from './side-store.js';
-import type { BatchPace, DiskBatch, DiskStore, DiskTable, EngineKind, TokenRange } from './types.js';
+import type { BatchPace, DiskBatch, DiskStore, DiskTable, EngineKind } from './types.js';
 import { type PortionSize, WritePortions } from './write-portions.js';
 import { restOfPace } from './write-slices.js';
 

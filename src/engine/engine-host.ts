@@ -22,6 +22,7 @@ import type { LedgeredEngine } from './ledger.js';
 import { DAMAGE_NOTE, LedgerEngine, type LedgerEngineOptions, ledgerEngineNotes } from './ledger-engine.js';
 import { MemoryEngine } from './memory/memory-engine.js';
 import { type LoadingPause, PersistentMemoryEngine } from './persistent-memory-engine.js';
+import type { TokenRange } from './record.js';
 import { bucketOfTable, orderTableOf, tableOfBucket } from './table-names.js';
 import type {
   DiskStore,
@@ -30,7 +31,6 @@ import type {
   Engine,
   EngineKind,
   StoredCounts,
-  TokenRange,
   WritePace,
 } from './types.js';
 

@@ -21,6 +21,7 @@ import type { KeyOrder } from './key-order/key-order.js';
 import { Ledger, type LedgeredEngine, type LedgerGeneration, type WriteBack } from './ledger.js';
 import { mergeOrder } from './merge-order.js';
 import { MergedCursor } from './merged-cursor.js';
+import type { EngineRecord } from './record.js';
 import { isKeyWhole } from './record-codec.js';
 import { type CountedRecords, type CountVisitor, SlotRecount } from './slot-recount.js';
 import { SlotStatistics, STATISTICS_PAGES } from './slot-statistics.js';
@@ -29,7 +30,6 @@ import type {
   Engine,
   EngineKind,
   EngineMergeResult,
-  EngineRecord,
   RangeDigest,
   RecordSummary,
   ScanVisitor,

@@ -16,7 +16,8 @@
 import { invariant } from '../base/errors.js';
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
 import { RecordTable } from './memory/record-table.js';
-import type { DiskWrite, TokenRange } from './types.js';
+import type { TokenRange } from './record.js';
+import type { DiskWrite } from './types.js';
 
 const NO_BYTES = Buffer.alloc(0);
 

@@ -5,7 +5,7 @@
 import { slotOfToken } from '../base/slots.js';
 import type { LedgerGeneration } from './ledger.js';
 import type { IndexCursor } from './memory/index-cursor.js';
-import type { EngineRecord } from './types.js';
+import type { EngineRecord } from './record.js';
 
 export class MergedCursor {
   readonly #active: LedgerGeneration;

@@ -26,9 +26,10 @@ import { type KeyPlaces, SPREAD } from '../base/key-places.js';
 import { copyBytes } from '../base/short-bytes.js';
 import { checksumOf, recordChecksum, recordDigest } from './checksum.js';
 import { RecordDamaged, shownKey } from './damage.js';
+import type { EngineRecord } from './record.js';
 import { bucketOfTable } from './table-names.js';
 import { isTruncatedKey, KEY_LENGTH_END } from './truncated-keys.js';
-import type { DiskWrite, EngineRecord, RecordSummary } from './types.js';
+import type { DiskWrite, RecordSummary } from './types.js';
 
 const TOKEN_BYTES = 6;
 const MAX_PLAIN_KEY_BYTES = 1900;

@@ -10,7 +10,9 @@
  *
  *     removed (u8: 1 or 0) | token (u48, big-endian) | length (u8) | engine, '/', table | key
  */
-import type { DiskWrite, EngineKind, EngineRecord, TokenRange } from './types.js';
+
+import type { EngineRecord, TokenRange } from './record.js';
+import type { DiskWrite, EngineKind } from './types.js';
 
 /** Name of the note, and of the table of earlier versions. Neither buckets nor the node's own tables and notes have this name. */
 export const REDO = 'stores/redo';

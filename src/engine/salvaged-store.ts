@@ -5,8 +5,9 @@
 import { Damage } from './damage.js';
 import { LOST_NOTES_NOTE, noteName } from './engine-host.js';
 import { DAMAGE_NOTE, RECOUNT_NOTE } from './ledger-engine.js';
+import type { TokenRange } from './record.js';
 import { REDO } from './redo-codec.js';
-import type { DamageVisitor, DiskBatch, DiskStore, DiskWrite, TokenRange } from './types.js';
+import type { DamageVisitor, DiskBatch, DiskStore, DiskWrite } from './types.js';
 
 export interface TableDamage {
   /** Called for a damaged record whose key is intact. */

@@ -1,5 +1,7 @@
 /** Scans records until `isFull` says that there are enough. At least one record is visited, and keys with the same token are never separated. */
-import type { Engine, EngineRecord } from './types.js';
+
+import type { EngineRecord } from './record.js';
+import type { Engine } from './types.js';
 
 /** Returns the token to continue with, or `toToken` when all records have been visited. */
 export function scanPart(

@@ -1,5 +1,7 @@
 /** The contract of disk engines beside the home store: see `disk-stores.ts`. */
-import type { BatchPace, DiskTable, DiskWrite, EngineKind, TokenRange } from './types.js';
+
+import type { TokenRange } from './record.js';
+import type { BatchPace, DiskTable, DiskWrite, EngineKind } from './types.js';
 
 export interface SideWrite extends DiskWrite {
   readonly table: string;

@@ -6,6 +6,7 @@ import { invariant } from '../base/errors.js';
 import { compareBytes } from '../base/short-bytes.js';
 import { TOKEN_END } from '../base/slots.js';
 import { RecordDamaged } from './damage.js';
+import type { EngineRecord } from './record.js';
 import {
   decodeKeyAndSummary,
   decodeRecord,
@@ -16,7 +17,7 @@ import {
   tokenKey,
   tokenOfDiskKey,
 } from './record-codec.js';
-import type { DamageVisitor, DiskTable, EngineRecord, RecordSummary, ScanVisitor } from './types.js';
+import type { DamageVisitor, DiskTable, RecordSummary, ScanVisitor } from './types.js';
 
 /** Gets a stored key and its bytes, which then belong to the visitor; returns false to stop. */
 export type StoredVisitor = (storedKey: Buffer, bytes: Buffer) => boolean;

@@ -11,17 +11,9 @@
 import type { KeyRange } from '../base/key-range.js';
 import type { Damage, RecordDamaged } from './damage.js';
 import type { EngineKind } from './engines.js';
+import type { EngineRecord, TokenRange } from './record.js';
 
 export type { EngineKind } from './engines.js';
-
-/** The record under a key. */
-export interface EngineRecord {
-  readonly value: Buffer;
-  /** The order of writes in the group's log (or a hybrid timestamp in quorum buckets). At most 2^53 - 1. */
-  readonly version: number;
-  /** Wall-clock milliseconds since 1970; 0 = never. At most 2^53 - 1. */
-  readonly expiresAtMs: number;
-}
 
 /** `expiresAtMs` of a record that stands for a deleted key, in buckets whose records merge by version. */
 export const DELETED_EXPIRY_MS = 1;
@@ -243,12 +235,6 @@ export interface DiskWrite {
   readonly expiresAtMs: number;
   /** CRC-32 of key and value, computed when the record was written; the store computes it when absent. */
   readonly checksum?: number;
-}
-
-/** Tokens from `fromToken` (inclusive) to `toToken` (exclusive). */
-export interface TokenRange {
-  readonly fromToken: number;
-  readonly toToken: number;
 }
 
 /**

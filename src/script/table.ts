@@ -7,9 +7,18 @@
  * Invariants: a key keeps its position until the table grows, even without a value, so that a traversal can remove the entries
  * that it visits; the traversal order depends only on the operations done on the table.
  */
-import type { Machine } from './machine.js';
 import { LONG_STRING_BYTES, Meter } from './meter.js';
-import type { LuaValue } from './values.js';
+import type { LuaPointer } from './pointer.js';
+
+// A table holds values and is itself one, so the types of values (`values.ts`) are declared beside it.
+export type LuaFunction = (...args: LuaValue[]) => LuaResult;
+export type LuaValue = undefined | boolean | number | string | LuaTable | LuaFunction | LuaPointer;
+export type LuaResult = LuaValue | readonly LuaValue[];
+
+/** Sets a key after checking that it is valid, as `Machine` does. */
+interface RawSetter {
+  rawSet(table: LuaTable, key: LuaValue, value: LuaValue): void;
+}
 
 /** V8 hashes longer strings by their length alone, so a lookup may compare the key with all others of that length. */
 const MAX_HASHED_BYTES = 16_383;
@@ -239,7 +248,7 @@ export class LuaTable {
   }
 
   /** Sets a constructor field whose key is computed. */
-  withKey(machine: Machine, key: LuaValue, value: LuaValue): this {
+  withKey(machine: RawSetter, key: LuaValue, value: LuaValue): this {
     // Positional values count as assigned last, so they win over an explicit key.
     if (!(isIndex(key) && key <= this.#list.length)) machine.rawSet(this, key, value);
     return this;

@@ -6,18 +6,12 @@
  *
  * A call returns one value, or an array of values when there are none or several. A Lua value itself is never an array.
  */
-import type { LuaTable } from './table.js';
 
-export type LuaFunction = (...args: LuaValue[]) => LuaResult;
-export type LuaValue = undefined | boolean | number | string | LuaTable | LuaFunction | LuaPointer;
-export type LuaResult = LuaValue | readonly LuaValue[];
+import { LuaPointer } from './pointer.js';
+import type { LuaResult, LuaValue } from './table.js';
 
-/** The null pointer, which stands for `null` in JSON and MessagePack. */
-export class LuaPointer {
-  readonly text = 'userdata: (nil)';
-}
+export type { LuaFunction, LuaResult, LuaValue } from './table.js';
 
-export const NULL_POINTER = new LuaPointer();
 export const NOTHING: readonly LuaValue[] = [];
 
 function isSeveral(result: LuaResult): result is readonly LuaValue[] {

@@ -13,9 +13,10 @@ import { shownKey } from '../engine/damage.js';
 import type { Route } from '../replication/request.js';
 import { findMiscount, type Miscount } from '../store/collections/recount.js';
 import type { CommandDefinition } from '../store/command.js';
+import type { GroupStateMachine } from '../store/group-state-machine.js';
 import { registeredCommand } from '../store/registry.js';
 import type { Reply } from '../store/reply.js';
-import type { BucketDescription, GroupStateMachine } from '../store/types.js';
+import type { BucketDescription } from '../store/types.js';
 
 const RECOUNT = registeredCommand('quoin.recount');
 const EXISTS = registeredCommand('exists');

@@ -3,7 +3,7 @@ import { ownerIdOf } from '../base/key-places.js';
 import type { Logger } from '../base/logger.js';
 import type { KnownMap } from '../cluster/known-map.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { DivergenceListener } from '../replication/log/slot-comparison.js';
+import type { DivergenceListener } from '../replication/log/data-replica-host.js';
 
 /** Limit of slots that are named in one line. */
 const SHOWN_SLOTS = 20;

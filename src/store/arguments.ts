@@ -5,8 +5,6 @@
  * Invariant: integers within the safe range are numbers and all others are bigints, so that arithmetic uses numbers where it can
  * and `typeof` distinguishes them.
  */
-import { FIRST_LEVEL } from '../base/levels.js';
-import type { CommandDefinition } from './command.js';
 import { ErrorReply } from './reply.js';
 
 export const SYNTAX_ERROR = ErrorReply.of('WRONG_ARGUMENTS', 'syntax error');
@@ -44,18 +42,6 @@ export function quotedWord(word: Buffer): string {
   const zero = word.indexOf(0);
   const text = word.toString('utf8', 0, zero < 0 ? word.length : zero);
   return text.slice(0, MAX_QUOTED_LENGTH).replace(/[\r\n]/g, ' ');
-}
-
-/** Returns an error if the number of arguments is wrong. `argumentCount` does not include the command name. */
-export function checkArity(
-  definition: CommandDefinition,
-  argumentCount: number,
-  level?: number,
-): ErrorReply | undefined {
-  const words = argumentCount + 1;
-  const arity = level === FIRST_LEVEL ? (definition.firstLevelArity ?? definition.arity) : definition.arity;
-  const fits = arity >= 0 ? words === arity : words >= -arity;
-  return fits ? undefined : wrongArgumentCount(definition.name);
 }
 
 /**

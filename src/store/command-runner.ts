@@ -7,7 +7,7 @@ import { isOfElements, ownerIdOf } from '../base/key-places.js';
 import { FIRST_LEVEL, levelOf } from '../base/levels.js';
 import { slotOfToken } from '../base/slots.js';
 import { RecordDamaged } from '../engine/damage.js';
-import { checkArity } from './arguments.js';
+import { checkArity } from './arity.js';
 import { deriveSeed } from './collections/picks.js';
 import { Refusal } from './collections/refusal.js';
 import type { CommandDefinition, GroupControl } from './command.js';

@@ -6,86 +6,12 @@
  * and never throws for invalid input (it returns an `ErrorReply`).
  */
 
-import type { KeyPlaces } from '../base/key-places.js';
-import type { KeyRange } from '../base/key-range.js';
-import type { EngineRecord } from '../engine/types.js';
 import type { CollectionSizes } from './collections/collection-sizes.js';
-import type { Elements } from './collections/elements.js';
 import type { EncodingLimits } from './collections/encoding-limits.js';
 import type { KeyShape } from './command-keys.js';
+import type { KeySpace } from './key-space-contract.js';
 import type { ErrorReply, Reply } from './reply.js';
-import type { Scripts } from './scripts/scripts.js';
 import type { BucketDescription } from './types.js';
-import type { UndoList } from './undo-list.js';
-import type { Waiting } from './waiting.js';
-
-/** When and how often a key was used, as seen by the node that serves the request. */
-export interface KeyUse {
-  readonly idleMs: number;
-  /** Logarithmic count, 0 to 255, that decays with time. */
-  readonly frequency: number;
-}
-
-/** Called for each key of a scan, without its value. Returns false to stop. */
-export type KeyVisitor = (token: number, key: Buffer, version: number, expiresAtMs?: number) => boolean;
-
-/** One bucket's keys from a command's point of view: expired keys are absent. The state machine assigns versions. */
-export interface KeySpace {
-  /** The live record of a string, or undefined. Throws `Refusal` when the key has a collection. */
-  get(key: Buffer): EngineRecord | undefined;
-  /** The live record of any type, with its value as it is stored (`collections/stored-value.ts`), or undefined. */
-  find(key: Buffer): EngineRecord | undefined;
-  /** Writes a string; `expiresAtMs` 0 = never. The command itself applies the bucket's default TTL (`defaultExpiryMs`). */
-  put(key: Buffer, value: Buffer, expiresAtMs: number): void;
-  /** Writes a value in its stored form. If the key holds a collection, the value must describe that same collection. */
-  putStored(key: Buffer, stored: Buffer, expiresAtMs: number): void;
-  /** Moves a key's value to another key of the same slot, overwriting whatever that key holds. */
-  rename(key: Buffer, newKey: Buffer): void;
-  /** Removes a key. Returns whether a live key existed. */
-  remove(key: Buffer): boolean;
-  /** Changes the expiry of a live key (0 = never), which counts as a write. Returns false if there is no live key. */
-  setExpiry(key: Buffer, expiresAtMs: number): boolean;
-  /** Absolute expiry for a key that is written without one: now + the bucket's TTL, or 0. */
-  defaultExpiryMs(): number;
-  /** Visits live keys from a token on, in token order, until the visitor returns false. Only slots of this group are included. */
-  scan(fromToken: number, toToken: number, visitor: KeyVisitor): void;
-  /**
-   * Visits the keys of a range in byte order, or in reverse with `isReverse`. An expired key is visited with version 0. Returns
-   * false if the order is not available on this node; the caller must then discard what was visited. Absent: the order is never
-   * available.
-   */
-  scanInOrder?(
-    range: KeyRange,
-    isReverse: boolean,
-    visitor: (key: Buffer, version: number) => boolean,
-  ): boolean;
-  /** Number of keys in this group, including expired ones that are not removed yet, as in Redis. */
-  keyCount(): number;
-  keyCountInSlot(slot: number): number;
-  /** Removes every key of this group. */
-  clear(): void;
-  /** Like `clear`, but each key is removed as by DEL, which takes longer and can be undone. */
-  removeEachKey?(): void;
-  /** The version for the command's writes. */
-  readonly version: number;
-  /** The level of the command's entry, which decides how new collections are stored. Absent: the first. */
-  readonly level?: number;
-  /** The id of the running command, which change notifications to clients include. */
-  commandId?: number;
-  /** How keys map to slots. Absent: they are spread over all slots. */
-  readonly places?: KeyPlaces;
-  /** When and how often a live key was used, if that is recorded (buckets with bounds). This call does not count as a use. */
-  useOf?(key: Buffer): KeyUse | undefined;
-  /** First token after the run of adjacent slots of this group that includes `token`; absent: one run to the end. */
-  endOfRun?(token: number): number;
-  /** The elements of collections; absent where there can be none. */
-  openElements?(): Elements;
-  /**
-   * Starts recording everything that is overwritten in `undo`, or stops if that is undefined. Returns the previous list. Absent
-   * in key spaces whose writes are not kept.
-   */
-  keepUndo?(undo: UndoList | undefined): UndoList | undefined;
-}
 
 /** How commands can change the state of their group beyond one bucket's keys. */
 export interface GroupControl {
@@ -115,6 +41,15 @@ export interface GroupControl {
   execute(bucketId: number, commandId: number, args: readonly Buffer[], position?: number): Reply;
 }
 
+/** What commands need of the scripts of their group (`scripts/scripts.ts`). */
+export interface ScriptRunner {
+  run(context: ExecutionContext, args: readonly Buffer[], isReading: boolean): Reply;
+  /** Returns whether the group has the source with this hash. */
+  knows(hash: string): boolean;
+  /** Runs the commands of a transaction, whose scripts share one budget. */
+  shareBudget<Result>(run: () => Result): Result;
+}
+
 export interface ExecutionContext {
   readonly keyspace: KeySpace;
   /** The group's time: the leader's clock as recorded in the log (writes), or the leader's current clock (reads). */
@@ -130,7 +65,7 @@ export interface ExecutionContext {
   /** Absent where commands run on a key space without a group. */
   readonly control?: GroupControl;
   /** Runs scripts; absent where none can run. */
-  readonly scripts?: Scripts;
+  readonly scripts?: ScriptRunner;
 }
 
 /** An equivalent command for another clock, and a function that converts its reply back. */
@@ -184,6 +119,29 @@ export type EventualUse =
 
 /** What a user's key pattern must allow: `%R~` allows reading, `%W~` writing. `none`: the reply does not depend on the value. */
 export type KeyAccess = 'none' | 'read' | 'write' | 'both';
+
+/** What a blocking command needs from one of its keys. */
+export interface Demand {
+  readonly key: Buffer;
+  /** Names the wait queue. Demands on one key with the same `line` compete for the same available elements. */
+  readonly line: string;
+  /** The maximum number of elements that the command removes, or 0 if it only reads them. */
+  readonly appetite: number;
+  /** The arguments of the same command for this key alone. */
+  readonly args: readonly Buffer[];
+  /** Number of elements that the command could get now. Throws `Refusal` when the key has another type. */
+  supplyIn(keyspace: KeySpace): number;
+}
+
+export interface Waiting {
+  /** 0 means no limit. */
+  readonly timeoutMs: number;
+  readonly demands: readonly Demand[];
+  /** A read with the same arguments that must run first. Its reply contains the arguments to wait with. */
+  readonly preparation?: CommandDefinition | undefined;
+  /** The command that runs with the arguments of a demand once the client has waited. Default: the same one. */
+  readonly woken?: CommandDefinition;
+}
 
 export interface CommandDefinition {
   /** Lower case. */
@@ -290,4 +248,11 @@ export interface CommandDefinition {
   readonly waitingOf?: (args: readonly Buffer[]) => Waiting | undefined;
   /** Executes the command. `args` excludes the command name. */
   readonly execute: (context: ExecutionContext, args: readonly Buffer[]) => Reply;
+}
+
+/** A command on a bucket. */
+export interface BucketCommand {
+  readonly bucketId: number;
+  readonly definition: CommandDefinition;
+  readonly args: readonly Buffer[];
 }

@@ -8,7 +8,7 @@
  */
 import { TOKEN_END } from '../base/slots.js';
 import { clampToSafe, parseInteger } from './arguments.js';
-import type { KeySpace } from './command.js';
+import type { KeySpace } from './key-space-contract.js';
 
 const CURSOR = /^[+-]?\d+$/;
 

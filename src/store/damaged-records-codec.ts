@@ -1,6 +1,6 @@
 /** Messages by which a replica gets records that are damaged on its disk (`damaged-records.ts`). */
 import { buffer, type Codec, listOf, record, restOf, variants, varint } from '../base/codec.js';
-import type { EngineRecord } from '../engine/types.js';
+import type { EngineRecord } from '../engine/record.js';
 
 export interface WantedRecord {
   readonly bucketId: number;

@@ -14,7 +14,7 @@ import { decode, encode } from '../base/codec.js';
 import { LIMITS } from '../base/limits.js';
 import { slotOfToken } from '../base/slots.js';
 import { type DamagedPart, LOST_VERSION, RecordDamaged } from '../engine/damage.js';
-import type { EngineRecord } from '../engine/types.js';
+import type { EngineRecord } from '../engine/record.js';
 import {
   type GivenRecord,
   type RecordsWanted,

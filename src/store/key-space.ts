@@ -19,17 +19,19 @@ import type { KeyRange } from '../base/key-range.js';
 import { FIRST_LEVEL } from '../base/levels.js';
 import { firstTokenOfSlot, slotOfToken, TOKEN_END } from '../base/slots.js';
 import { LOST_VERSION, RecordDamaged, startOfLostRange } from '../engine/damage.js';
-import type { Engine, EngineRecord } from '../engine/types.js';
-import type { ElementSpace } from './collections/element-space.js';
+import type { EngineRecord } from '../engine/record.js';
+import type { Engine } from '../engine/types.js';
+import type { CollectionId } from './collections/element-keys.js';
+import type { Elements } from './collections/elements.js';
 import { headIn, isMarked, storedString } from './collections/stored-value.js';
-import type { KeySpace, KeyUse, KeyVisitor } from './command.js';
 import type { ChangeFeed } from './feed/change-feed.js';
 import type { Change, ChangeType } from './feed/change-history.js';
+import type { KeySpace, KeyUse, KeyVisitor } from './key-space-contract.js';
 import type { Cutting } from './pieces/pieced-call.js';
 import { PiecedString, shownUnder, stringUnder } from './pieces/pieced-string.js';
 import type { RecordCopies } from './record-copies.js';
 import type { RemovalNotes } from './removed-versions.js';
-import type { RetentionKeeper } from './retention.js';
+import type { ElementMemory, RetentionKeeper } from './retention.js';
 import type { SlotSet } from './slot-ranges.js';
 import type { Effect } from './trial/effects.js';
 import type { BucketDescription, MovedRecord } from './types.js';
@@ -45,6 +47,14 @@ export interface UseOptions {
   readonly hidesIdle: boolean;
 }
 
+/** The key space with the elements of a bucket's collections (`collections/element-space.ts`). */
+export interface ElementKeySpace extends BucketKeySpace, Elements, ElementMemory {
+  /** Removes the elements or chunks of a stored value that is about to be removed from the owner bucket. */
+  leave(slot: number, stored: Buffer): void;
+  /** Notes the new key of a collection that was renamed. */
+  renamed(slot: number, id: CollectionId, newKey: Buffer): void;
+}
+
 /** The parts of its group and node that a key space depends on. */
 export interface KeySpaceParts {
   readonly engine: Engine;
@@ -58,7 +68,7 @@ export interface KeySpaceParts {
   readonly isTrial?: boolean;
   readonly buckets: {
     /** Opens the key space with the elements of this one's collections. */
-    openElementsOf(owner: BucketKeySpace): ElementSpace;
+    openElementsOf(owner: BucketKeySpace): ElementKeySpace;
   };
 }
 
@@ -88,7 +98,7 @@ export class BucketKeySpace implements KeySpace {
   readonly #copies: RecordCopies;
   readonly #feed: ChangeFeed;
   /** The key space of collection elements. Undefined while this replica knows of no collections. */
-  #elements: ElementSpace | undefined;
+  #elements: ElementKeySpace | undefined;
   /** Collects the replaced records while changes may have to be undone. */
   protected undo: UndoList | undefined;
 
@@ -155,7 +165,7 @@ export class BucketKeySpace implements KeySpace {
     return this.engine.damage.size > 0 || this.#elements?.hasDamage === true;
   }
 
-  openElements(): ElementSpace {
+  openElements(): ElementKeySpace {
     if (this.#elements === undefined) {
       this.#elements = this.#parts.buckets.openElementsOf(this);
       this.#elements.prepare(this.version, this.nowMs, this.#logTimeMs, this.#reading);

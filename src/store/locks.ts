@@ -22,7 +22,8 @@
  * all its tokens are void.
  */
 import { LIMITS } from '../base/limits.js';
-import type { ExecutionContext, KeySpace } from './command.js';
+import type { ExecutionContext } from './command.js';
+import type { KeySpace } from './key-space-contract.js';
 import { ErrorReply } from './reply.js';
 
 /** TTL of the queue record, which outlives its leases and expires some time after the last of them. */

@@ -24,7 +24,7 @@ import type { Engine } from '../engine/types.js';
 import { ElementSpace } from './collections/element-space.js';
 import type { ExecutionContext, GroupControl } from './command.js';
 import type { ChangeFeed } from './feed/change-feed.js';
-import { BucketKeySpace, type KeySpaceParts } from './key-space.js';
+import { BucketKeySpace, type ElementKeySpace, type KeySpaceParts } from './key-space.js';
 import type { RecordCopies } from './record-copies.js';
 import type { RemovalNotes } from './removed-versions.js';
 import { isBounded, RetentionKeeper } from './retention.js';
@@ -195,7 +195,7 @@ export class OpenBuckets {
   }
 
   /** Opens the elements of a bucket's collections if this node has any. */
-  #openStoredElements(owner: BucketKeySpace): ElementSpace | undefined {
+  #openStoredElements(owner: BucketKeySpace): ElementKeySpace | undefined {
     const { bucket } = owner;
     if (isOfElements(bucket.id) || !this.#host.engines.has(elementsBucketOf(bucket))) return undefined;
     return owner.openElements();

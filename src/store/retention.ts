@@ -21,13 +21,8 @@
 import { invariant } from '../base/errors.js';
 import { type KeyPlaces, SPREAD } from '../base/key-places.js';
 import { wholeRecord } from '../engine/damage.js';
-import {
-  type AccessTracker,
-  type AccessVisitor,
-  DELETED_EXPIRY_MS,
-  type Engine,
-  type EngineRecord,
-} from '../engine/types.js';
+import type { EngineRecord } from '../engine/record.js';
+import { type AccessTracker, type AccessVisitor, DELETED_EXPIRY_MS, type Engine } from '../engine/types.js';
 import type { RetentionPolicy } from './types.js';
 
 const NOTHING = Buffer.alloc(0);

@@ -26,10 +26,10 @@ import { NodeLevel } from '../base/node-level.js';
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
 import { RecordDamaged, startOfLostRange } from '../engine/damage.js';
 import type { Engine } from '../engine/types.js';
-import { checkArity } from './arguments.js';
+import { checkArity } from './arity.js';
 import { BatchCursor, sessionToKey } from './batch.js';
 import { readBucket, writeBucket } from './bucket-codec.js';
-import type { CommandDefinition } from './command.js';
+import type { BucketCommand, CommandDefinition } from './command.js';
 import { firstKeyIn } from './command-keys.js';
 import { COUNTED, CommandRunner, PEEKED, unknownBucket } from './command-runner.js';
 import { flushall } from './commands/flushall.js';
@@ -41,6 +41,7 @@ import { DamagedRecords } from './damaged-records.js';
 import { ChangeFeed } from './feed/change-feed.js';
 import { type PresentRecords, readPresentRecords } from './feed/present-records.js';
 import type { StoredHistories } from './feed/stored-histories.js';
+import { CLOCK_BEHIND, type GroupStateMachine } from './group-state-machine.js';
 import type { BucketKeySpace, UseOptions } from './key-space.js';
 import { KeysAhead, NO_TOKEN } from './keys-ahead.js';
 import { LogVersions, nextFirstVersion } from './log-versions.js';
@@ -73,14 +74,7 @@ import { readSlotPart, SlotStream } from './slots/slot-stream.js';
 import { SlotTable } from './slots/slot-table.js';
 import { EntryGuard } from './trial/entry-guard.js';
 import { Trial, type TrialLimits } from './trial/trial.js';
-import {
-  type BucketCommand,
-  type BucketDescription,
-  CLOCK_BEHIND,
-  type GroupStateMachine,
-  type LogEngineProvider,
-  type SessionStamp,
-} from './types.js';
+import type { BucketDescription, LogEngineProvider, SessionStamp } from './types.js';
 import { WorkEstimate } from './work-estimate.js';
 
 export interface StateMachineOptions {

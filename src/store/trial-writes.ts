@@ -7,14 +7,15 @@
  */
 
 import type { KeyPlaces } from '../base/key-places.js';
-import type { EngineRecord } from '../engine/types.js';
-import { checkArity } from './arguments.js';
+import type { EngineRecord } from '../engine/record.js';
+import { checkArity } from './arity.js';
 import { Refusal } from './collections/refusal.js';
 import { piecesIn, storedString, stringIn } from './collections/stored-value.js';
-import type { CommandDefinition, ExecutionContext, KeySpace } from './command.js';
+import type { CommandDefinition, ExecutionContext } from './command.js';
+import type { GroupStateMachine } from './group-state-machine.js';
+import type { KeySpace } from './key-space-contract.js';
 import type { RetentionKeeper } from './retention.js';
 import type { Scripts } from './scripts/scripts.js';
-import type { GroupStateMachine } from './types.js';
 import type { UndoList } from './undo-list.js';
 
 /** The bytes that a script is charged per record, in addition to its value. */

@@ -6,10 +6,12 @@
  * Watchers see nothing of an undo: the list holds changes back until the outermost call has succeeded, and no script is charged
  * for publishing them.
  */
-import type { EngineRecord } from '../engine/types.js';
-import type { KeySpace } from './command.js';
+
+import type { EngineRecord } from '../engine/record.js';
 import type { Change } from './feed/change-history.js';
-import type { Spend } from './scripts/script-replies.js';
+
+/** Called with the bytes of each string, which the script pays for. */
+export type Spend = (bytes: number) => void;
 
 /** A key space in which records can be restored. An undefined record means that the key did not exist. */
 interface Changed {
@@ -21,6 +23,15 @@ interface Replaced {
   readonly keyspace: Changed;
   readonly key: Buffer;
   readonly record: EngineRecord | undefined;
+}
+
+/** A key space whose writes can be undone. */
+export interface Undoable {
+  /**
+   * Starts recording everything that is overwritten in `undo`, or stops if that is undefined. Returns the previous list. Absent
+   * in key spaces whose writes are not kept.
+   */
+  keepUndo?(undo: UndoList | undefined): UndoList | undefined;
 }
 
 export class UndoList {
@@ -62,7 +73,7 @@ export class UndoList {
 export const FREE: Spend = () => {};
 
 /** Returns the result of `run`. When it throws, the store is as it was before. Calls can be nested. */
-export function allOrNothing<Result>(keyspace: KeySpace, spend: Spend, run: () => Result): Result {
+export function allOrNothing<Result>(keyspace: Undoable, spend: Spend, run: () => Result): Result {
   const undo = new UndoList(spend);
   let isDone = false;
   const outer = keyspace.keepUndo?.(undo);

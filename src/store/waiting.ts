@@ -3,34 +3,11 @@
  * or a script. The client's node runs the command again when there is something (`server/waits`).
  */
 import { parseScore } from './collections/scores.js';
-import type { CommandDefinition, KeySpace } from './command.js';
+import type { Demand, Waiting } from './command.js';
 import { ErrorReply } from './reply.js';
 
 const NOT_A_TIMEOUT = ErrorReply.of('WRONG_ARGUMENTS', 'timeout is not a float or out of range');
 const NEGATIVE_TIMEOUT = ErrorReply.of('WRONG_ARGUMENTS', 'timeout is negative');
-
-/** What a blocking command needs from one of its keys. */
-export interface Demand {
-  readonly key: Buffer;
-  /** Names the wait queue. Demands on one key with the same `line` compete for the same available elements. */
-  readonly line: string;
-  /** The maximum number of elements that the command removes, or 0 if it only reads them. */
-  readonly appetite: number;
-  /** The arguments of the same command for this key alone. */
-  readonly args: readonly Buffer[];
-  /** Number of elements that the command could get now. Throws `Refusal` when the key has another type. */
-  supplyIn(keyspace: KeySpace): number;
-}
-
-export interface Waiting {
-  /** 0 means no limit. */
-  readonly timeoutMs: number;
-  readonly demands: readonly Demand[];
-  /** A read with the same arguments that must run first. Its reply contains the arguments to wait with. */
-  readonly preparation?: CommandDefinition | undefined;
-  /** The command that runs with the arguments of a demand once the client has waited. Default: the same one. */
-  readonly woken?: CommandDefinition;
-}
 
 /** Converts a time-out in seconds to milliseconds. A positive one never becomes 0, which would mean no limit. */
 function parseTimeout(word: Buffer): number | ErrorReply {

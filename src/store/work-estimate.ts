@@ -6,7 +6,7 @@
  */
 import { ByteReader, DecodeError } from '../base/bytes.js';
 import { RecordDamaged } from '../engine/damage.js';
-import { checkArity } from './arguments.js';
+import { checkArity } from './arity.js';
 import { COMMANDS_HEADER_BYTES, SUB_BATCH_COUNT_AT } from './batch.js';
 import { CollectionSizes } from './collections/collection-sizes.js';
 import { Refusal } from './collections/refusal.js';

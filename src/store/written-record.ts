@@ -5,8 +5,8 @@
 import { DecodeError } from '../base/bytes.js';
 import { BatchCursor } from './batch.js';
 import { storedString } from './collections/stored-value.js';
-import type { KeySpace } from './command.js';
 import { CLOSED_KEY_SPACE } from './key-space.js';
+import type { KeySpace } from './key-space-contract.js';
 import { commandById } from './registry.js';
 
 /** Thrown when the command depends on the previous record. */

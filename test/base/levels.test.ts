@@ -26,8 +26,8 @@ import { MapState } from '../../src/cluster/map-state.js';
 import { decodeFrameHeader, decodeMessages, encodeFrameHeader, MESSAGE } from '../../src/peers/frame.js';
 import { BackupEncoder, readBackup } from '../../src/server/backup/format.js';
 import { encodeTick } from '../../src/store/batch.js';
+import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
 import { createStateMachine } from '../../src/store/state-machine.js';
-import type { GroupStateMachine } from '../../src/store/types.js';
 import { TestMachine } from '../support/test-machine.js';
 
 const NEXT = HIGHEST_LEVEL + 1;

@@ -7,12 +7,8 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END, tokenOf } from '../../src/base/slots.js';
 import { recordChecksum, recordDigest } from '../../src/engine/checksum.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import {
-  DELETED_EXPIRY_MS,
-  type Engine,
-  type EngineMergeResult,
-  type EngineRecord,
-} from '../../src/engine/types.js';
+import type { EngineRecord } from '../../src/engine/record.js';
+import { DELETED_EXPIRY_MS, type Engine, type EngineMergeResult } from '../../src/engine/types.js';
 import { effort } from '../support/effort.js';
 
 /** One engine under test, with what it takes to make it durable, where it can be. */

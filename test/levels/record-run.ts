@@ -1,7 +1,7 @@
 /** Records a run of all commands at the highest level (`recorded-run.ts`). `npm run levels:record` calls it when that level is released. */
 import { fileURLToPath } from 'node:url';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
-import { checkArity } from '../../src/store/arguments.js';
+import { checkArity } from '../../src/store/arity.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import type { CommandDefinition } from '../../src/store/command.js';
 import { keyCount, keyIndex, shapeOf } from '../../src/store/command-keys.js';

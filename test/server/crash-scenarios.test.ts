@@ -3,7 +3,7 @@
  * its promises and on one that loses messages. In the end all replicas hold the same, and all that was acknowledged.
  */
 import { describe, expect, test } from 'vitest';
-import { CALM_NETWORK } from '../../sim/network.js';
+import { CALM_NETWORK } from '../../sim/network-faults.js';
 import { slotOf } from '../../src/base/slots.js';
 import type { Node } from '../../src/server/node.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';

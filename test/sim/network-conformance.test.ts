@@ -1,6 +1,7 @@
 /** The simulated network keeps the contract that the real one keeps. */
 import { addressOfNode } from '../../sim/addresses.js';
-import { CALM_NETWORK, SimulatedFabric } from '../../sim/network.js';
+import { SimulatedFabric } from '../../sim/network.js';
+import { CALM_NETWORK } from '../../sim/network-faults.js';
 import { SeededRandom } from '../../sim/random.js';
 import { Scheduler, SimulatedProcess } from '../../sim/scheduler.js';
 import { Trace } from '../../sim/trace.js';

@@ -1,12 +1,12 @@
 /** Entries by which a group adopts slots in logs of version 0.2 and earlier, which had the records of the slots. */
 import { ByteWriter } from '../../src/base/bytes.js';
 import { readBucket } from '../../src/store/bucket-codec.js';
+import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
 import { SOURCES } from '../../src/store/scripts/sources.js';
 import { type StagedParts, writeStagedParts } from '../../src/store/slots/slot-arrivals.js';
 import { beginSlotEntry, FREEZE, readSlotEntry, SLOT_ENTRY } from '../../src/store/slots/slot-entries.js';
 import { writeSlotRecords } from '../../src/store/slots/slot-records.js';
 import type { SlotMove } from '../../src/store/slots/slot-table.js';
-import type { GroupStateMachine } from '../../src/store/types.js';
 import { recordsOf } from '../support/test-machine.js';
 
 /** What the group knows besides the records: of itself, and of each slot. */

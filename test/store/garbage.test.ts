@@ -2,10 +2,10 @@
 import { expect, test } from 'vitest';
 import { slotOf } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
+import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
 import { encodeCall } from '../../src/store/scripts/script-call.js';
 import { hashOf } from '../../src/store/scripts/sources.js';
 import { createStateMachine } from '../../src/store/state-machine.js';
-import type { GroupStateMachine } from '../../src/store/types.js';
 import { elementCount, removeLeftOvers } from '../support/elements.js';
 import { bucketOf, bytes, copySlot, TestMachine } from '../support/test-machine.js';
 

@@ -7,9 +7,9 @@ import { SLOT_COUNT, slotOf, TOKEN_END } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { BatchBuilder, encodeTick, expiryArguments } from '../../src/store/batch.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
+import { CLOCK_BEHIND } from '../../src/store/group-state-machine.js';
 import { ErrorReply, OK } from '../../src/store/reply.js';
 import { slotRangesOf } from '../../src/store/slot-ranges.js';
-import { CLOCK_BEHIND } from '../../src/store/types.js';
 import { occupiedSlots, ReferenceEngine } from '../support/reference-engine.js';
 import {
   bucketOf,

@@ -22,7 +22,7 @@ import {
 import { type ChangeResult, unwrapMoves, unwrapUser } from '../../src/cluster/map-change.js';
 import { planSlots } from '../../src/cluster/slot-changes.js';
 import { changeUsers } from '../../src/cluster/user-changes.js';
-import type { EngineRecord } from '../../src/engine/types.js';
+import type { EngineRecord } from '../../src/engine/record.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import type { NodeId } from '../../src/protocol/log-core.js';
 import type { GroupStatus } from '../../src/replication/log/group-status.js';
@@ -51,8 +51,9 @@ import type {
 } from '../../src/server/types.js';
 import { checkWatchable } from '../../src/server/watches/index.js';
 import type { Watch } from '../../src/server/watches/watch.js';
-import type { ExecutionContext, GroupControl, KeySpace, KeyVisitor } from '../../src/store/command.js';
+import type { ExecutionContext, GroupControl } from '../../src/store/command.js';
 import type { Change, ChangeType } from '../../src/store/feed/change-history.js';
+import type { KeySpace, KeyVisitor } from '../../src/store/key-space-contract.js';
 import { refusalOf } from '../../src/store/quorum/commands.js';
 import { commandById } from '../../src/store/registry.js';
 import { replicationOf } from '../../src/store/replication/index.js';

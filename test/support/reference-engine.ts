@@ -5,12 +5,12 @@ import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../src/base/slots.
 import { Damage } from '../../src/engine/damage.js';
 import { ElementOrder } from '../../src/engine/key-order/element-order.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
+import type { EngineRecord } from '../../src/engine/record.js';
 import {
   DELETED_EXPIRY_MS,
   type Engine,
   type EngineKind,
   type EngineMergeResult,
-  type EngineRecord,
   type RangeDigest,
   type ScanVisitor,
   type VersionVisitor,

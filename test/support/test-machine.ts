@@ -6,21 +6,17 @@ import { NodeLevel } from '../../src/base/node-level.js';
 import { PartsWriter } from '../../src/base/parts-writer.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import type { Engine } from '../../src/engine/types.js';
-import { checkArity } from '../../src/store/arguments.js';
+import { checkArity } from '../../src/store/arity.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import type { CommandDefinition } from '../../src/store/command.js';
+import { CLOCK_BEHIND, type GroupStateMachine } from '../../src/store/group-state-machine.js';
 import { commandByName } from '../../src/store/registry.js';
 import type { Reply } from '../../src/store/reply.js';
 import type { SlotRange } from '../../src/store/slot-ranges.js';
 import { readSlotPart } from '../../src/store/slots/slot-stream.js';
 import { createStateMachine } from '../../src/store/state-machine.js';
-import {
-  type BucketDescription,
-  CLOCK_BEHIND,
-  type GroupStateMachine,
-  type MovedRecord,
-} from '../../src/store/types.js';
+import type { BucketDescription, MovedRecord } from '../../src/store/types.js';
 import { TestEngines } from './reference-engine.js';
 
 const ALL_SLOTS: readonly SlotRange[] = [{ first: 0, last: SLOT_COUNT - 1 }];

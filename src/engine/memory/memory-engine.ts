@@ -7,6 +7,7 @@ import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../base/slots.js';
 import { recordChecksum, recordDigest } from '../checksum.js';
 import { Damage } from '../damage.js';
 import type { KeyOrder } from '../key-order/key-order.js';
+import type { EngineRecord } from '../record.js';
 import { SlotStatistics } from '../slot-statistics.js';
 import type {
   AccessTracker,
@@ -14,7 +15,6 @@ import type {
   Engine,
   EngineKind,
   EngineMergeResult,
-  EngineRecord,
   RangeDigest,
   ScanVisitor,
   VersionVisitor,

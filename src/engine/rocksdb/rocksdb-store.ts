@@ -12,10 +12,11 @@ import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
 import { TOKEN_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
+import type { TokenRange } from '../record.js';
 import { diskKey, encodeRecord, tokenKey } from '../record-codec.js';
 import type { SideBatch, SideStore } from '../side-store.js';
 import { StoredTable, type StoredVisitor } from '../stored-table.js';
-import type { DiskTable, EngineKind, TokenRange } from '../types.js';
+import type { DiskTable, EngineKind } from '../types.js';
 import { WriteSlices } from '../write-slices.js';
 import {
   loadRocksDb,

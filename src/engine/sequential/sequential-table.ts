@@ -6,14 +6,8 @@
 import { TOKEN_END, TOKENS_PER_SLOT } from '../../base/slots.js';
 import { recordChecksum } from '../checksum.js';
 import { RecordDamaged, shownKey } from '../damage.js';
-import type {
-  DamageVisitor,
-  DiskTable,
-  EngineRecord,
-  RecordSink,
-  RecordSummary,
-  ScanVisitor,
-} from '../types.js';
+import type { EngineRecord } from '../record.js';
+import type { DamageVisitor, DiskTable, RecordSink, RecordSummary, ScanVisitor } from '../types.js';
 import { Gathered } from './gathered.js';
 import type { Part } from './part.js';
 

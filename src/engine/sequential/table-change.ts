@@ -6,7 +6,8 @@
  */
 import { SLOT_COUNT, slotOfToken, TOKEN_END } from '../../base/slots.js';
 import type { Disk } from '../../env/env.js';
-import type { DiskWrite, StoredCounts, TokenRange } from '../types.js';
+import type { TokenRange } from '../record.js';
+import type { DiskWrite, StoredCounts } from '../types.js';
 import { SLICE_BYTES, type WriteSlices } from '../write-slices.js';
 import { BlockKind, RECORD_FIELDS_BYTES } from './blocks.js';
 import type { SizedPart } from './files-note.js';

@@ -21,17 +21,11 @@ import type { NodeId } from '../quorum/types.js';
 import { repairMessage } from './codec.js';
 import { PurgeDriver } from './purge.js';
 import { RemovalKnowledge } from './removal-knowledge.js';
+import { type RepairedBucket, type RepairGroup, repairPeersIn } from './repair-groups.js';
 import { RepairOutbox } from './repair-outbox.js';
 import { RepairResponder } from './responder.js';
 import { type Allowance, MAX_RECORD_BYTES, RepairSession } from './session.js';
-import {
-  type AntiEntropyEffects,
-  type AntiEntropyOptions,
-  type AntiEntropyStatistics,
-  type RepairedBucket,
-  type RepairGroup,
-  repairPeersIn,
-} from './types.js';
+import type { AntiEntropyEffects, AntiEntropyOptions, AntiEntropyStatistics } from './types.js';
 
 /** The burst window of the rate limit: short enough for an even load, long enough for a coarse tick. */
 const ALLOWANCE_MS = 250;

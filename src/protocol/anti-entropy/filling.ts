@@ -35,14 +35,8 @@
  * little where nothing is missing.
  */
 
-import type { NodeId } from '../quorum/types.js';
-import type { RepairGroup } from './types.js';
-
-/** The part of the state that the other cores use. */
-export interface FillingState {
-  /** True while this node's records are incomplete: they must not answer any read. */
-  isFilling(): boolean;
-}
+import type { FillingState, NodeId } from '../quorum/types.js';
+import type { RepairGroup } from './repair-groups.js';
 
 export interface BucketToFill {
   readonly bucketId: number;

@@ -28,8 +28,9 @@
  */
 import { invariant } from '../../base/errors.js';
 import type { NodeId } from '../quorum/types.js';
+import type { RepairedBucket, RepairGroup } from './repair-groups.js';
 import type { RepairOutbox } from './repair-outbox.js';
-import type { AntiEntropyOptions, RepairedBucket, RepairGroup, ReplicaContents } from './types.js';
+import type { AntiEntropyOptions, ReplicaContents } from './types.js';
 
 /** Slots examined in one tick; a flag rules almost all of them out. */
 const SLOTS_PER_TICK = 4096;

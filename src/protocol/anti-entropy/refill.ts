@@ -23,7 +23,7 @@
  */
 import type { NodeId } from '../quorum/types.js';
 import type { FinishedComparison } from './filling.js';
-import type { RepairGroup } from './types.js';
+import type { RepairGroup } from './repair-groups.js';
 
 /** An old replica is no longer waited for once it has been unreachable for this time. */
 const GIVEN_UP_MS = 10_000;

@@ -26,8 +26,9 @@
 import type { NodeId } from '../quorum/types.js';
 import { COUNTERS_PER_MS, MAX_ORDINALS } from '../time/hybrid-clock.js';
 import type { NamedRecord, RemovalState } from './messages.js';
+import { type RepairGroup, repairPeersIn } from './repair-groups.js';
 import type { RepairOutbox } from './repair-outbox.js';
-import { type RemovalContents, type RemovingBucket, type RepairGroup, repairPeersIn } from './types.js';
+import type { RemovalContents, RemovingBucket } from './types.js';
 
 /** A replica learns regularly when it has done so within this number of intervals between comparisons. */
 const REGULAR_INTERVALS = 3;

@@ -15,9 +15,10 @@ import type { MutationBatch, NodeId } from '../quorum/types.js';
 import { childDigests, childrenOf, rangeWidth, rootDigest, SLOT_LEVEL, TOKEN_LEVEL } from './merkle.js';
 import { type PurgeNote, type RangeName, type RepairAnswer, type RepairRequest, WHOLE } from './messages.js';
 import { listRange, RecordPacker, rangeBegin, rangeEnd, rangeStart } from './records.js';
+import type { RepairedBucket } from './repair-groups.js';
 import type { RepairOutbox } from './repair-outbox.js';
 import type { RepairResponder } from './responder.js';
-import type { RepairedBucket, ReplicaContents } from './types.js';
+import type { ReplicaContents } from './types.js';
 
 /** The maximum number of requests in flight: enough to hide a round trip, few enough to keep the responder's bursts of work short. */
 const WINDOW = 4;

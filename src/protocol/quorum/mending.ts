@@ -7,26 +7,8 @@
 import { LIMITS } from '../../base/limits.js';
 import { MutationEncoder } from './codec.js';
 import type { QuorumContext } from './context.js';
-import type { ReplicaPeer } from './peers.js';
-import type { PendingRead } from './pending-read.js';
+import { MendBatch, type PendingRead, type ReplicaPeer } from './in-flight.js';
 import type { QuorumRecord } from './types.js';
-
-/** The repairs of one message, with the reads that wait for them: three arrays of equal length. */
-export class MendBatch {
-  readonly encoder: MutationEncoder;
-  readonly reads: PendingRead[] = [];
-  /** For each read, the peer's index in its replica set. */
-  readonly members: number[] = [];
-  readonly versions: number[] = [];
-  sentMs = 0;
-  /** When the waiting reads ask another replica. */
-  lateMs = 0;
-  late = false;
-
-  constructor(encoder: MutationEncoder) {
-    this.encoder = encoder;
-  }
-}
 
 /** The outcome of repairs. */
 export interface MendEvents {

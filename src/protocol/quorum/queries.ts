@@ -4,21 +4,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { QuorumContext } from './context.js';
-import type { ReplicaPeer } from './peers.js';
-import type { PendingRead } from './pending-read.js';
-import type { ReadQuery } from './types.js';
-
-/** The queries of one message, with the reads that sent them, as three arrays of equal length. */
-export class QueryBatch {
-  readonly queries: ReadQuery[] = [];
-  readonly reads: PendingRead[] = [];
-  /** For each read, the peer's index in its replica set. */
-  readonly members: number[] = [];
-  sentMs = 0;
-  /** When its reads ask another replica. */
-  lateMs = 0;
-  late = false;
-}
+import { type PendingRead, QueryBatch, type ReplicaPeer } from './in-flight.js';
 
 /** The outcome of queries. */
 export interface QueryEvents {

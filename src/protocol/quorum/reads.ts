@@ -31,9 +31,8 @@
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { QuorumContext } from './context.js';
+import { ASKED, FAILED, MENDING, PendingRead, type ReplicaPeer, UNASKED } from './in-flight.js';
 import { type MendEvents, Mending } from './mending.js';
-import type { ReplicaPeer } from './peers.js';
-import { ASKED, FAILED, MENDING, PendingRead, UNASKED } from './pending-read.js';
 import { Queries, type QueryEvents } from './queries.js';
 import {
   DELETED_MS,

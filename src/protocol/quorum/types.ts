@@ -13,7 +13,6 @@
  * - a replica refuses records whose version is further ahead of its own clock than the allowed drift.
  */
 
-import type { FillingState } from '../anti-entropy/filling.js';
 import type { NodeId } from '../log-core.js';
 
 export type { NodeId } from '../log-core.js';
@@ -348,4 +347,10 @@ export interface QuorumCoreContract {
   /** Fails all requests in flight. */
   stop(): void;
   statistics(): QuorumStatistics;
+}
+
+/** The part of the state that the other cores use. */
+export interface FillingState {
+  /** True while this node's records are incomplete: they must not answer any read. */
+  isFilling(): boolean;
 }

@@ -23,12 +23,11 @@ import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { MutationEncoder } from './codec.js';
 import type { QuorumContext } from './context.js';
+import { type KnownSet, type PendingWrite, type ReplicaPeer, WriteBatch } from './in-flight.js';
 import { LagBrake } from './lag-brake.js';
-import type { KnownSet, ReplicaPeer } from './peers.js';
 import { bitOf, SELF } from './replica-parts.js';
 import type { MutationNote, QuorumFailure, QuorumWrite, WriteOutcome } from './types.js';
 import { isDead, needsMemoryAlone } from './types.js';
-import { type PendingWrite, WriteBatch } from './write-batch.js';
 
 /** Approximate size of a mutation without key and value. */
 const MUTATION_HEAD_BYTES = 24;

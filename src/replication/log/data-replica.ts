@@ -16,17 +16,15 @@
 import { decode } from '../../base/codec.js';
 import { invariant, QuoinError } from '../../base/errors.js';
 import { ownerIdOf, placesOf } from '../../base/key-places.js';
-import type { NodeLevel } from '../../base/node-level.js';
-import type { KnownMap } from '../../cluster/known-map.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import { withoutDoubt } from '../../protocol/doubtful-entry.js';
 import type { LogEntry, NodeId } from '../../protocol/log-core.js';
-import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import { encodeTick, expiryArguments } from '../../store/batch.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { firstKeyIn } from '../../store/command-keys.js';
 import { TRIAL_OUTDATED } from '../../store/commands/quoin-effects.js';
 import { quoinEvalRo } from '../../store/commands/quoin-eval-ro.js';
+import { CLOCK_BEHIND, type GroupStateMachine } from '../../store/group-state-machine.js';
 import { registeredCommand } from '../../store/registry.js';
 import { replicasAwaited } from '../../store/replication/primary.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
@@ -43,11 +41,10 @@ import { SLOT_MISSING, SLOT_MOVED } from '../../store/state-machine.js';
 import { ClockDifference, concernsTimes, translateTimes } from '../../store/times-of-day.js';
 import { isGuarded } from '../../store/trial/entry-guard.js';
 import { EFFECTS_LEVEL } from '../../store/trial/runs-script.js';
-import { CLOCK_BEHIND, type GroupStateMachine } from '../../store/types.js';
 import type { GroupNote } from '../group-note.js';
-import type { ScriptWatch } from '../script-watch.js';
 import { AnswerGate } from './answer-gate.js';
 import { CommandBatches } from './command-batches.js';
+import type { DataReplicaHost } from './data-replica-host.js';
 import { ExpiryUpkeep } from './expiry-upkeep.js';
 import { GroupRoom } from './group-room.js';
 import { LogBuckets } from './log-buckets.js';
@@ -57,29 +54,18 @@ import { OpenCuts } from './open-cuts.js';
 import { type PendingRequest, TranslatedRequest } from './pending.js';
 import { RecordRepair } from './record-repair.js';
 import { Replica } from './replica.js';
-import type { ReplicaHost, ReplicaStart } from './replica-host.js';
+import type { ReplicaStart } from './replica-host.js';
 import { type KeyAtVersion, RetentionUpkeep } from './retention-upkeep.js';
 import { readWithScript } from './script-reads.js';
-import { type DivergenceListener, SlotComparison } from './slot-comparison.js';
+import { SlotComparison } from './slot-comparison.js';
 import { SlotFetcher } from './slot-fetcher.js';
 import { SlotGiver } from './slot-giver.js';
 import { SlotIntake } from './slot-moves/slot-intake.js';
 import { SLOT_ORDER } from './slot-moves/slot-intake-codec.js';
-import { SlotMover, type SlotMoverHost } from './slot-moves/slot-mover.js';
+import { SlotMover } from './slot-moves/slot-mover.js';
 import { SlotWitnesses } from './slot-moves/slot-witnesses.js';
 import type { SlotReplica } from './slot-replica.js';
 import { WriteHold } from './write-hold.js';
-
-export interface DataReplicaHost extends ReplicaHost {
-  readonly slots: SlotMoverHost;
-  readonly time: ClusterTime;
-  readonly level: NodeLevel;
-  readonly scriptWatch: ScriptWatch;
-  /** The interval at which members of a group compare their slots; 0: never. */
-  readonly compareIntervalMs: number;
-  readonly divergence: DivergenceListener;
-  readonly known: Pick<KnownMap, 'bucketsOf' | 'nextBucketId'>;
-}
 
 /** An entry that raises the level of an idle log is proposed again after this time, in case it was lost. */
 const RAISE_AGAIN_MS = 1000;

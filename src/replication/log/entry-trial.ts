@@ -7,12 +7,13 @@
  * - only the trial runs under the watchdog. An interruption leaves the lists of this class in a consistent state.
  */
 import { LIMITS } from '../../base/limits.js';
+import type { BucketCommand } from '../../store/command.js';
 import { firstKeyIn } from '../../store/command-keys.js';
 import { quoinEffects } from '../../store/commands/quoin-effects.js';
+import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { ErrorReply } from '../../store/reply.js';
 import type { Evaluation, Trial } from '../../store/trial/trial.js';
 import { scriptEnded } from '../../store/trial/trial-state.js';
-import type { BucketCommand, GroupStateMachine } from '../../store/types.js';
 import { sizeOfArguments } from '../request.js';
 import { type Deadline, QUICK_SCRIPT_MS, type ScriptTier, type ScriptWatch } from '../script-watch.js';
 import type { PendingRequest, Refusal } from './pending.js';

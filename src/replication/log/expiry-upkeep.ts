@@ -1,7 +1,7 @@
 /** The leader's search for keys that have expired. Their removal goes through the log. */
 import { TOKEN_END } from '../../base/slots.js';
+import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { registeredCommand } from '../../store/registry.js';
-import type { GroupStateMachine } from '../../store/types.js';
 import type { KeyAtVersion, RemovingReplica } from './retention-upkeep.js';
 
 const INTERVAL_MS = 100;

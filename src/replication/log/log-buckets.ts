@@ -5,10 +5,11 @@
 import { BatchBuilder } from '../../store/batch.js';
 import { encodeBucket } from '../../store/bucket-codec.js';
 import type { CommandDefinition } from '../../store/command.js';
+import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { registeredCommand } from '../../store/registry.js';
 import { isBounded } from '../../store/retention.js';
-import { type BucketDescription, FIRST_STANDING_ID, type GroupStateMachine } from '../../store/types.js';
-import type { DataReplicaHost } from './data-replica.js';
+import { type BucketDescription, FIRST_STANDING_ID } from '../../store/types.js';
+import type { DataReplicaHost } from './data-replica-host.js';
 
 /** The replica whose log opens the buckets. */
 export interface ControlledReplica {

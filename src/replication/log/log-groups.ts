@@ -17,6 +17,7 @@ import type { Membership } from '../../peers/membership.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { StoredHistories } from '../../store/feed/stored-histories.js';
 import type { RecentReplies } from '../../store/recent-replies.js';
+import type { RecordCopies } from '../../store/record-copies.js';
 import type { ReplicationName } from '../../store/replication/index.js';
 import type { ScriptNode } from '../../store/scripts/script-node.js';
 import { SlotHolders } from '../../store/slots/slot-holders.js';
@@ -26,7 +27,8 @@ import type { Checkpointer } from '../checkpointer.js';
 import type { ClientClock } from '../client-clock.js';
 import { groupNoteName } from '../group-note.js';
 import type { ReplicationRuntime } from '../runtime.js';
-import { DataReplica, type DataReplicaHost } from './data-replica.js';
+import { DataReplica } from './data-replica.js';
+import type { DataReplicaHost } from './data-replica-host.js';
 import { ForwardGate } from './forward-gate.js';
 import { decodeForwardedReply, RemoteRequest, type RemoteRequestHost } from './forwarding.js';
 import { StateReports } from './kept-log.js';
@@ -35,17 +37,17 @@ import { answerLogWanted } from './log-exchange.js';
 import { groupOfLog, type LogProtocol, logNumberOf } from './log-protocol.js';
 import { LogReplica } from './log-replica.js';
 import { LogRoute } from './log-route.js';
-import type { MemberId } from './member-ids.js';
+import type { MemberId, MemberIds } from './member-ids.js';
 import { type MemberStep, nextMemberStep } from './member-steps.js';
 import { recoverGroup } from './recovery.js';
 import type { Replica } from './replica.js';
 import { ReplicaDonor } from './replica-donor.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 import { ReplicaReads } from './replica-reads.js';
-import type { ReplicatedLogs } from './replicated-logs.js';
 import { RouteSessions } from './route-session.js';
 import { MoveOrder } from './slot-moves/move-order.js';
-import { SLOT_MOVE_KINDS, type SlotMoverHost } from './slot-moves/slot-mover.js';
+import { SLOT_MOVE_KINDS } from './slot-moves/slot-mover.js';
+import type { SlotMoverHost } from './slot-moves/types.js';
 import { SLOT_TRANSFER_KINDS } from './slot-transfer-codec.js';
 
 /** How often a leader checks whether its group has the members that the map names. */
@@ -94,6 +96,16 @@ export interface LogsHost
   noteActivity(): void;
 }
 
+/** What the logs of all protocols on a node share (`ReplicatedLogs`). */
+interface SharedLogState {
+  readonly copies: RecordCopies;
+  readonly memberIds: MemberIds;
+  /** Returns this node's replica of a group's log, if its state is complete. */
+  findReadyReplica(replication: string, group: number): DataReplica | undefined;
+  /** Reports that one log of a group has the members that the map of this epoch names. */
+  settled(group: GroupDescription, epoch: number): void;
+}
+
 export class LogGroups implements ReplicationRuntime {
   readonly replication: ReplicationName;
   /** Replicas by group. */
@@ -105,7 +117,7 @@ export class LogGroups implements ReplicationRuntime {
   requestsForwarded = 0;
   /** Number of replicas that were created since the start. */
   replicasCreated = 0;
-  readonly #logs: ReplicatedLogs;
+  readonly #logs: SharedLogState;
   readonly #holders = new SlotHolders();
   readonly #remoteRequests: RemoteRequestHost;
   #map: ClusterMap | undefined;
@@ -113,7 +125,7 @@ export class LogGroups implements ReplicationRuntime {
   readonly #stateReports: StateReports;
   readonly #donor = new ReplicaDonor((group) => this.replicas.get(group));
 
-  constructor(host: LogsHost, logs: ReplicatedLogs, protocol: LogProtocol) {
+  constructor(host: LogsHost, logs: SharedLogState, protocol: LogProtocol) {
     this.replication = protocol.replication;
     this.#logs = logs;
     this.host = {

@@ -15,13 +15,9 @@
 
 import { placesOf } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
-import type { NodeLevel } from '../../base/node-level.js';
 import { PartsWriter } from '../../base/parts-writer.js';
 import { SLOT_COUNT, slotOfToken } from '../../base/slots.js';
-import type { KnownMap } from '../../cluster/known-map.js';
-import type { Clock } from '../../env/env.js';
 import { MESSAGE } from '../../peers/frame.js';
-import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { slotOfKeys } from '../../store/command-keys.js';
@@ -30,12 +26,9 @@ import { isBounded } from '../../store/retention.js';
 import { SLOT_MOVED } from '../../store/state-machine.js';
 import { EFFECTS_LEVEL, mayRunScript } from '../../store/trial/runs-script.js';
 import type { SessionStamp } from '../../store/types.js';
-import type { BusyNotices } from '../busy-notices.js';
-import type { ClientClock } from '../client-clock.js';
-import type { Pump } from '../pump.js';
 import type { Request } from '../request.js';
 import { encodeForwardedRequest, type ForwardedRequest } from './forwarding.js';
-import type { LogGroups } from './log-groups.js';
+import type { LocalGroups } from './local-groups.js';
 import { groupOfLog } from './log-protocol.js';
 import type { PendingRequest, Refusal } from './pending.js';
 import type { ReplicaReads } from './replica-reads.js';
@@ -67,21 +60,11 @@ function sizeOf(args: readonly Buffer[]): number {
 }
 
 /** The parts of the protocol's logs that a route uses. */
-export type RouteGroups = Pick<LogGroups, 'member' | 'requestsForwarded'> & {
+export interface RouteGroups extends LocalGroups {
   /** Returns the route to the group that owns the slot in the current map. */
   routeOfSlot(slot: number): LogRoute | undefined;
-  readonly host: {
-    readonly self: NodeId;
-    readonly env: { readonly clock: Pick<Clock, 'monotonicMs'> };
-    readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
-    readonly peers: PeerHub;
-    readonly pump: Pick<Pump, 'schedule'>;
-    readonly busy: Pick<BusyNotices, 'isBusy'>;
-    readonly level: Pick<NodeLevel, 'inUse'>;
-    readonly known: Pick<KnownMap, 'bucketsById'>;
-  };
   readonly replicaReads: Pick<ReplicaReads, 'ask'>;
-};
+}
 
 /** Returns the slot that a request concerns. */
 function slotOfRequest({ bucket, definition, args }: Request): number {

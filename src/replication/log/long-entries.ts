@@ -7,9 +7,9 @@
 import { levelOfMark } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
+import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { ErrorReply } from '../../store/reply.js';
 import { isGuarded } from '../../store/trial/entry-guard.js';
-import type { GroupStateMachine } from '../../store/types.js';
 import { needsEstimate } from '../../store/work-estimate.js';
 import type { BusyNotices } from '../busy-notices.js';
 import type { Pump, Pumped } from '../pump.js';

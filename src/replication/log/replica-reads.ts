@@ -24,16 +24,18 @@ import {
   RemoteRequest,
   type RemoteRequestHost,
 } from './forwarding.js';
-import type { LogGroups } from './log-groups.js';
-import type { RouteGroups } from './log-route.js';
+import type { LocalGroups } from './local-groups.js';
 import { RouteSessions } from './route-session.js';
 
 /** A read goes to the leader if the member has not started to reply within this time: it may hang, or may be waiting for a leader. */
 const PATIENCE_MS = 1000;
 
 /** The parts of the protocol's logs that these reads use. */
-export type ReadGroups = Pick<RouteGroups, 'host' | 'member' | 'requestsForwarded'> &
-  Pick<LogGroups, 'logOf'> & { readonly routes: ReadonlyMap<number, Route> };
+export interface ReadGroups extends LocalGroups {
+  readonly routes: ReadonlyMap<number, Route>;
+  /** Returns the number of this protocol's log for a group. */
+  logOf(group: number): number;
+}
 
 interface Readers {
   /** Members with data, except this node. */

@@ -28,12 +28,12 @@
 import { elementsIdOf } from '../../base/key-places.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { keyCount, keyIndex, shapeOf } from '../../store/command-keys.js';
+import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { commandById, registeredCommand } from '../../store/registry.js';
 import { ErrorReply } from '../../store/reply.js';
 import { LEAST_RECORD_BYTES, type RetentionKeeper } from '../../store/retention.js';
 import { parseTransaction } from '../../store/transaction.js';
 import { TrialWrites, type TriedCommand } from '../../store/trial-writes.js';
-import type { GroupStateMachine } from '../../store/types.js';
 import type { PendingRequest } from './pending.js';
 
 const NO_BYTES = Buffer.alloc(0);

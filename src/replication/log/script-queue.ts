@@ -8,11 +8,12 @@
  * - the queue is bounded in bytes.
  */
 import { LIMITS } from '../../base/limits.js';
+import type { BucketCommand } from '../../store/command.js';
 import { quoinWithPieces } from '../../store/commands/pieces/index.js';
 import { quoinDeny } from '../../store/commands/quoin-deny.js';
+import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { ErrorReply } from '../../store/reply.js';
 import { mayRunScript } from '../../store/trial/runs-script.js';
-import type { BucketCommand, GroupStateMachine } from '../../store/types.js';
 import type { BusyNotices } from '../busy-notices.js';
 import type { Pumped } from '../pump.js';
 import { sizeOfArguments } from '../request.js';

@@ -1,8 +1,10 @@
 /** Runs read-only scripts on the applied state. One that takes long goes through the log instead, where it is announced (`script-queue.ts`). */
+
+import type { BucketCommand } from '../../store/command.js';
+import { CLOCK_BEHIND, type GroupStateMachine } from '../../store/group-state-machine.js';
 import type { Reply } from '../../store/reply.js';
 import { hashOfCall } from '../../store/scripts/script-call.js';
 import { scriptEnded } from '../../store/trial/trial-state.js';
-import { type BucketCommand, CLOCK_BEHIND, type GroupStateMachine } from '../../store/types.js';
 import type { ScriptWatch } from '../script-watch.js';
 
 /** Returns `CLOCK_BEHIND` when the script has to go through the log. */

@@ -29,16 +29,6 @@ const SOON = 1 / 24;
 const MOST_LISTED_SLOTS = 4;
 const KEYS = { fingerprints: 0, versions: 1 } as const;
 
-/** Receives the results, for the node's log file. */
-export interface DivergenceListener {
-  /** These slots differ from the majority, and are fetched again. */
-  wrongSlots(group: number, slots: readonly number[]): void;
-  /** Members differ in these slots, and no majority agrees. */
-  undecidedSlots(group: number, slots: readonly number[]): void;
-  /** Reports a key that differs in such a slot. Version 0 means that the key does not exist. */
-  differingKey(bucketId: number, key: Buffer, version: number, other: NodeId, otherVersion: number): void;
-}
-
 /** A comparison as of one entry. */
 interface Round {
   readonly index: number;

@@ -2,8 +2,9 @@
  * Computes the summaries (section fingerprints) of large slots that this replica is about to request
  * (`store/slots/slot-outline.ts`), a few sections per loop iteration. The content of these slots does not change meanwhile.
  */
+
+import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import type { SlotOutline } from '../../store/slots/slot-outline.js';
-import type { GroupStateMachine } from '../../store/types.js';
 
 /** The number of sections that one loop iteration processes. */
 const SECTIONS_AT_ONCE = 16;

@@ -10,9 +10,9 @@
 import { describePart } from '../../engine/damage.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { DamagedRecord } from '../../store/damaged-records.js';
+import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { type RemainsPart, SURVEYED_BYTES } from '../../store/slots/remains.js';
 import type { SlotSurvey } from '../../store/slots/slot-survey.js';
-import type { GroupStateMachine } from '../../store/types.js';
 import type { ReplicaHost } from './replica-host.js';
 import type { SlotChunk } from './slot-transfer-codec.js';
 

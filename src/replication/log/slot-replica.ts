@@ -1,7 +1,7 @@
 /** The view of a data replica that the components for fetching, migrating, comparing and repairing slots use. */
 import type { Configuration, NodeId } from '../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../store/types.js';
-import type { DataReplicaHost } from './data-replica.js';
+import type { GroupStateMachine } from '../../store/group-state-machine.js';
+import type { DataReplicaHost } from './data-replica-host.js';
 
 export interface SlotReplica {
   readonly group: number;

@@ -45,10 +45,24 @@ import type { ClientClock } from '../client-clock.js';
 import { type DiskRoom, needsRoom } from '../disk-room.js';
 import { Gathering, oneOf } from '../gathering.js';
 import type { Completion, QuorumChoice, Request, Route } from '../request.js';
-import type { EventualBuckets } from './eventual-buckets.js';
 import type { QuorumReplica } from './quorum-replica.js';
 import type { Question, RemoteQueries } from './remote-queries.js';
 import type { AnsweringReplicas, ReplicaSets } from './replica-sets.js';
+
+/** What a route needs of `EventualBuckets`, which owns it. */
+interface RoutedBuckets {
+  readonly isFilling: boolean;
+  /** Cluster time. */
+  readonly timeMs: number;
+  /** Returns whether this bucket is open here. */
+  knows(bucketId: number): boolean;
+  /** Waits for a newer map. Returns false when no peer knows one. */
+  postpone(retry: () => void, giveUp: () => void): boolean;
+  /** Routes a request again that reached nodes which are no longer replicas of the key. */
+  resubmit(request: Request, key: Buffer): void;
+  /** Executes a read over many keys on this node's records of one part of a group. */
+  serve(region: number, bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): Reply;
+}
 
 /** The parts of a node's eventual buckets that a route uses. */
 export interface QuorumRouteParts {
@@ -61,10 +75,7 @@ export interface QuorumRouteParts {
   readonly membership: Pick<Membership, 'reachable'>;
   readonly room: DiskRoom;
   readonly sets: Pick<ReplicaSets, 'of' | 'answering'>;
-  readonly buckets: Pick<
-    EventualBuckets,
-    'isFilling' | 'knows' | 'postpone' | 'resubmit' | 'serve' | 'timeMs'
-  >;
+  readonly buckets: RoutedBuckets;
 }
 
 class RoutedRead implements QuorumRead {

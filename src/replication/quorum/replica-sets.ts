@@ -15,7 +15,7 @@ import {
   regionsOf,
   replicasIn,
 } from '../../cluster/replica-changes.js';
-import type { RepairGroup, ReplicasOfBucket } from '../../protocol/anti-entropy/types.js';
+import type { RepairGroup, ReplicasOfBucket } from '../../protocol/anti-entropy/repair-groups.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { jointSet } from '../../protocol/quorum/replica-parts.js';
 import type { ReplicaSet } from '../../protocol/quorum/types.js';

@@ -9,7 +9,7 @@
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { firstTokenOfSlot } from '../../base/slots.js';
-import type { EngineRecord } from '../../engine/types.js';
+import type { EngineRecord } from '../../engine/record.js';
 import { bitOf, SELF } from '../../protocol/quorum/replica-parts.js';
 import { isDead, type ReplicaSet } from '../../protocol/quorum/types.js';
 import type { RepairContents } from '../../store/quorum/repair-contents.js';

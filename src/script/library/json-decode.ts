@@ -1,8 +1,9 @@
 /** `cjson.decode`, with the errors of lua-cjson. `null` becomes `cjson.null`, which is not nil. */
 import type { Machine } from '../machine.js';
 import { parseNumber } from '../number-text.js';
+import { NULL_POINTER } from '../pointer.js';
 import { LuaTable } from '../table.js';
-import { type LuaValue, NULL_POINTER } from '../values.js';
+import type { LuaValue } from '../values.js';
 import { STEPS_OF_VALUE } from './json-encode.js';
 import { StringBuilder } from './string-builder.js';
 

@@ -1,8 +1,9 @@
 /** `cjson.encode`: a table with keys 1 to n is an array, an empty one an object, as in lua-cjson. */
 import type { Machine } from '../machine.js';
 import { numberText } from '../number-text.js';
+import { LuaPointer } from '../pointer.js';
 import type { LuaTable } from '../table.js';
-import { LuaPointer, type LuaValue, typeName } from '../values.js';
+import { type LuaValue, typeName } from '../values.js';
 import { ByteReplacer } from './string-builder.js';
 
 /** The settings that scripts can change. Each script begins with the defaults. */

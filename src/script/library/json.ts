@@ -1,7 +1,8 @@
 /** The `cjson` library. */
 import type { Machine } from '../machine.js';
+import { NULL_POINTER } from '../pointer.js';
 import { LuaTable } from '../table.js';
-import { isTruthy, type LuaFunction, NULL_POINTER } from '../values.js';
+import { isTruthy, type LuaFunction } from '../values.js';
 import { fill, integerOf, textOf } from './arguments.js';
 import { JsonDecoder } from './json-decode.js';
 import { JsonEncoder, type JsonSettings } from './json-encode.js';

@@ -1,7 +1,8 @@
 /** The `cmsgpack` library. Tables with keys 1 to n are arrays, others maps. */
 import type { Machine } from '../machine.js';
+import { LuaPointer } from '../pointer.js';
 import { LuaTable } from '../table.js';
-import { LuaPointer, type LuaResult, type LuaValue } from '../values.js';
+import type { LuaResult, LuaValue } from '../values.js';
 import { fill, integerOf, textOf } from './arguments.js';
 import { floatBytes, integerBytes, readFloat, readInteger } from './bytes.js';
 

@@ -7,13 +7,12 @@
  *   they have reported their results.
  */
 import type { NodeId } from '../../protocol/log-core.js';
-import type { CommandDefinition } from '../../store/command.js';
+import type { CommandDefinition, Demand } from '../../store/command.js';
 import { type as typeCommand } from '../../store/commands/type.js';
+import { CLOCK_BEHIND, type GroupStateMachine } from '../../store/group-state-machine.js';
 import { CLOSED_KEY_SPACE } from '../../store/key-space.js';
 import { ErrorReply } from '../../store/reply.js';
 import { SLOT_MISSING, SLOT_MOVED } from '../../store/state-machine.js';
-import { CLOCK_BEHIND, type GroupStateMachine } from '../../store/types.js';
-import type { Demand } from '../../store/waiting.js';
 
 /** The cap on the number of elements that a waiter may request, so that sums are exact. */
 const MOST_APPETITE = 2 ** 32;

@@ -10,9 +10,8 @@
 import type { Timer } from '../../env/env.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { Request, Route } from '../../replication/request.js';
-import type { CommandDefinition } from '../../store/command.js';
+import type { CommandDefinition, Demand, Waiting } from '../../store/command.js';
 import { isArrayReply, NULL_ARRAY, NullArray, type Reply } from '../../store/reply.js';
-import type { Demand, Waiting } from '../../store/waiting.js';
 import type { WaitNotice } from './messages.js';
 import type { Waits } from './waits.js';
 

@@ -3,7 +3,7 @@
  * Small requests are answered from their arguments alone, and others from collection metadata and ranks.
  */
 import { clampToSafe, parseInteger } from '../arguments.js';
-import type { KeySpace } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { headIn } from './stored-value.js';
 
 /** An upper bound this low is not worth refining. */

@@ -21,7 +21,7 @@ import { SPREAD } from '../../base/key-places.js';
 import { levelOf } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import { concatBytes } from '../../base/short-bytes.js';
-import type { KeySpace } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import type { ErrorReply } from '../reply.js';
 import { ELEMENTS, findCountedRange } from './element-count.js';
 import { type CollectionId, collectionPrefix, ownerKey, sectionPrefix } from './element-keys.js';

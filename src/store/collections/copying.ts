@@ -7,7 +7,7 @@ import { SPREAD } from '../../base/key-places.js';
 import { rangeOf } from '../../base/key-range.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
-import type { KeySpace } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply } from '../reply.js';
 import { collectionPrefix, ownerKey } from './element-keys.js';
 import { NO_COLLECTIONS } from './refusal.js';

@@ -2,7 +2,7 @@
 import { SPREAD } from '../../base/key-places.js';
 import { rangeOf } from '../../base/key-range.js';
 import { parseInteger } from '../arguments.js';
-import type { KeySpace } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { ELEMENTS } from './element-count.js';
 import { NAME_AT, sectionPrefix } from './element-keys.js';
 import type { EncodingLimits } from './encoding-limits.js';

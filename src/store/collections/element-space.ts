@@ -16,12 +16,12 @@ import { invariant } from '../../base/errors.js';
 import { slotPrefix } from '../../base/key-places.js';
 import { type KeyRange, rangeOf } from '../../base/key-range.js';
 import { firstTokenOfSlot, slotOfToken } from '../../base/slots.js';
-import type { EngineRecord, KeyRanks, OrderVisitor } from '../../engine/types.js';
+import type { EngineRecord } from '../../engine/record.js';
+import type { KeyRanks, OrderVisitor } from '../../engine/types.js';
 import { quoinExpire } from '../commands/quoin-expire.js';
-import { BucketKeySpace, type KeySpaceParts } from '../key-space.js';
+import { BucketKeySpace, type ElementKeySpace, type KeySpaceParts } from '../key-space.js';
 import { JoinedStrings } from '../pieces/joined-strings.js';
 import { PiecedString } from '../pieces/pieced-string.js';
-import type { ElementMemory } from '../retention.js';
 import type { Effect } from '../trial/effects.js';
 import type { BucketDescription, MovedRecord } from '../types.js';
 import {
@@ -36,7 +36,6 @@ import {
   ownerKey,
   toClusteredId,
 } from './element-keys.js';
-import type { Elements } from './elements.js';
 import { Garbage, SLICE } from './garbage.js';
 import { ListIndex } from './list-index.js';
 import { headIn, piecesIn, storedHead } from './stored-value.js';
@@ -52,7 +51,7 @@ const LEFT_OVERS_AT_ONCE = 8;
 /** The maximum number of removal markers that a replica remembers. Others are found like expired keys. */
 const MOST_LEFT_OVERS = 10_000;
 
-export class ElementSpace extends BucketKeySpace implements Elements, ElementMemory {
+export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   readonly #owner: BucketKeySpace;
   /** The keys and versions of the removal markers that this replica has seen. */
   readonly #leftOver = new Map<string, { readonly key: Buffer; readonly version: number }>();

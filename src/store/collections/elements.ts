@@ -1,6 +1,7 @@
 /** The contract between a collection and the key space that has its elements (`element-space.ts`). */
 import type { KeyRange } from '../../base/key-range.js';
-import type { EngineRecord, OrderVisitor } from '../../engine/types.js';
+import type { EngineRecord } from '../../engine/record.js';
+import type { OrderVisitor } from '../../engine/types.js';
 import type { JoinedStrings } from '../pieces/joined-strings.js';
 import type { CollectionId } from './element-keys.js';
 import type { ListIndex } from './list-index.js';

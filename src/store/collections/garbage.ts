@@ -10,7 +10,8 @@ import { elementsIdOf, placesOf, slotPrefix } from '../../base/key-places.js';
 import { type KeyRange, rangeOf } from '../../base/key-range.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import { wholeRecord } from '../../engine/damage.js';
-import type { Engine, EngineRecord, KeyRanks } from '../../engine/types.js';
+import type { EngineRecord } from '../../engine/record.js';
+import type { Engine, KeyRanks } from '../../engine/types.js';
 import type { GarbageSlice } from '../retention.js';
 import { concernsPieces, ID_BYTES, leftOverIn, leftOverKey, NAME_AT } from './element-keys.js';
 

@@ -5,8 +5,9 @@
  *   section 1   field (`members.ts`) -> value
  *   details     empty, or one byte once any field has had an expiry
  */
-import type { EngineRecord } from '../../engine/types.js';
-import type { KeySpace } from '../command.js';
+
+import type { EngineRecord } from '../../engine/record.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { type Collection, findCollection, openCollection } from './collection.js';
 import { memberIn, memberName } from './members.js';
 import type { Section } from './section.js';

@@ -11,7 +11,8 @@
 import { DecodeError, varintBytes, writeVarint } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { copyBytes } from '../../base/short-bytes.js';
-import type { EngineRecord, OrderVisitor } from '../../engine/types.js';
+import type { EngineRecord } from '../../engine/record.js';
+import type { OrderVisitor } from '../../engine/types.js';
 import type { InlineType } from './stored-value.js';
 
 const NO_BYTES = Buffer.alloc(0);

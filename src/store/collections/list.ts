@@ -8,7 +8,7 @@
  */
 import { invariant } from '../../base/errors.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
-import type { KeySpace } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { type Collection, findCollection, openCollection } from './collection.js';
 import { collectionPrefix } from './element-keys.js';
 import type { Section } from './section.js';

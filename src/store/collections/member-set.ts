@@ -3,7 +3,8 @@
  *
  *   section 1   member (`members.ts`) -> nothing
  */
-import type { KeySpace } from '../command.js';
+
+import type { KeySpace } from '../key-space-contract.js';
 import { type Collection, findCollection, openCollection, replaceCollection } from './collection.js';
 import { memberIn, memberName } from './members.js';
 import { type Dice, pickMembers, pickRanks } from './picks.js';

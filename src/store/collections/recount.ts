@@ -2,7 +2,8 @@
  * Compares the metadata of a collection with its elements, and corrects it. Restores of earlier versions could lose elements and leave
  * the count as it was. Lost elements cannot be brought back here: the collection becomes a consistent one of those that are left.
  */
-import type { KeySpace } from '../command.js';
+
+import type { KeySpace } from '../key-space-contract.js';
 import { Collection } from './collection.js';
 import type { CollectionSizes } from './collection-sizes.js';
 import { SortedSet } from './sorted-set.js';

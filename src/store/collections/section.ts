@@ -3,7 +3,7 @@ import { invariant } from '../../base/errors.js';
 import { endOfPrefix } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { concatBytes, countSharedBytes } from '../../base/short-bytes.js';
-import type { EngineRecord } from '../../engine/types.js';
+import type { EngineRecord } from '../../engine/record.js';
 import { type CollectionId, sectionPrefix } from './element-keys.js';
 import type { Elements } from './elements.js';
 import type { InlineRecords } from './inline-records.js';

@@ -1,5 +1,6 @@
 /** Intersection, union and difference of sets. The generators are lazy, so the sets must not change while they are consumed. */
-import type { KeySpace } from '../command.js';
+
+import type { KeySpace } from '../key-space-contract.js';
 import { MemberSet } from './member-set.js';
 
 /** Throws `Refusal` when any of the keys has another type. */

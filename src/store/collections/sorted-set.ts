@@ -7,7 +7,7 @@
  * Every range, whether of ranks, scores or members, becomes a span of ranks first.
  */
 import { concatBytes } from '../../base/short-bytes.js';
-import type { KeySpace } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply } from '../reply.js';
 import { type Collection, findCollection, openCollection, replaceCollection } from './collection.js';
 import { memberIn, memberName } from './members.js';

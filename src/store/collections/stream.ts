@@ -17,7 +17,7 @@
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
-import type { KeySpace } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { type Collection, findCollection, openCollection } from './collection.js';
 import { DEFAULT_LIMITS } from './encoding-limits.js';
 import type { Section } from './section.js';

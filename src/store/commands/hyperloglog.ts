@@ -1,6 +1,6 @@
 /** PFADD key [element ...], PFCOUNT key [key ...], PFMERGE destkey [sourcekey ...] */
 import { INT64_MAX, toInteger } from '../arguments.js';
-import type { CommandDefinition, KeySpace } from '../command.js';
+import type { CommandDefinition } from '../command.js';
 import {
   addElements,
   checkSketch,
@@ -9,6 +9,7 @@ import {
   mergeSketches,
   readCachedCount,
 } from '../hyperloglog.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { OK } from '../reply.js';
 import { ALL_KEYS, ONE_KEY } from '../shapes.js';
 

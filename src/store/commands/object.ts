@@ -9,7 +9,8 @@ import { isWord, parseInteger, quotedWord, wrongArgumentCount } from '../argumen
 import { encodingOfCollection } from '../collections/description.js';
 import { type EncodingLimits, limitsIn, limitsWord } from '../collections/encoding-limits.js';
 import { headIn, piecesIn, stringIn } from '../collections/stored-value.js';
-import type { CommandDefinition, KeySpace } from '../command.js';
+import type { CommandDefinition } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply, type Reply, SimpleString } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 

@@ -14,8 +14,9 @@ import { NOT_AN_INTEGER, parseCount, SYNTAX_ERROR } from '../arguments.js';
 import { concernsPieces, NAME_AT } from '../collections/element-keys.js';
 import { NO_COLLECTIONS } from '../collections/refusal.js';
 import { hasNegativeCount, headIn, isInline, piecesIn } from '../collections/stored-value.js';
-import type { CommandDefinition, KeySpace } from '../command.js';
+import type { CommandDefinition } from '../command.js';
 import { expiryOnOtherClock, PXAT } from '../expiry.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 

@@ -2,8 +2,9 @@
 import { isInRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { TOKEN_END } from '../../base/slots.js';
-import type { CommandDefinition, KeySpace } from '../command.js';
+import type { CommandDefinition } from '../command.js';
 import { parseCursor, walk } from '../cursor.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { shownUnder } from '../pieces/pieced-string.js';
 import { RangePage } from '../range-page.js';
 import {

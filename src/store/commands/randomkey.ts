@@ -14,7 +14,8 @@ import {
   TOKENS_PER_SLOT,
 } from '../../base/slots.js';
 import { Dice } from '../collections/picks.js';
-import type { CommandDefinition, KeySpace } from '../command.js';
+import type { CommandDefinition } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
 
 /**

@@ -18,8 +18,9 @@ import { Refusal, WRONG_TYPE } from '../collections/refusal.js';
 import { parseScore } from '../collections/scores.js';
 import { SortedSet } from '../collections/sorted-set.js';
 import { typeOfStored, type ValueType } from '../collections/stored-value.js';
-import type { CommandDefinition, KeySpace } from '../command.js';
+import type { CommandDefinition } from '../command.js';
 import type { KeyShape } from '../command-keys.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply, type Reply } from '../reply.js';
 import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../shapes.js';
 

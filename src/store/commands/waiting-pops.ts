@@ -7,10 +7,11 @@
  */
 import { clampToSafe, integerText, parseCount, parseInteger } from '../arguments.js';
 import { findCollection } from '../collections/collection.js';
-import type { CommandDefinition, KeySpace } from '../command.js';
+import type { CommandDefinition, Demand } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { isArrayReply, NULL_ARRAY } from '../reply.js';
 import { countedKeys, WRITES_COLLECTION } from '../shapes.js';
-import { type Demand, refusalOfTimeout, waitingFor } from '../waiting.js';
+import { refusalOfTimeout, waitingFor } from '../waiting.js';
 import { lmove, rpoplpush } from './list/lmove.js';
 import { lmpop } from './list/lmpop.js';
 import { lpop, rpop } from './list/pop.js';

@@ -1,7 +1,7 @@
 /** Encodes changes for messages between nodes and for histories on disk. */
 import { buffer, type Codec, oneOf, record, varint } from '../../base/codec.js';
-import type { Adoption } from './change-feed.js';
 import { CHANGE_TYPES, type Change, omitValue } from './change-history.js';
+import type { Adoption } from './types.js';
 
 /** Copies the bytes when decoding, because a change may wait for a watcher longer than its message is kept. */
 const kept: Codec<Buffer> = { ...buffer, read: (reader) => Buffer.from(reader.bytes()) };

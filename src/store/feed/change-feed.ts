@@ -29,19 +29,11 @@ import type { HistoryBudget } from './history-budget.js';
 import { type FindValue, fillValues } from './large-values.js';
 import type { StoredHistories } from './stored-histories.js';
 import type { StoredHistory } from './stored-history.js';
+import type { Adoption, Term } from './types.js';
 
 export interface LogPosition {
   readonly term: number;
   readonly version: number;
-}
-
-/** Records an import of slots from another group, the source (`giver`). */
-export interface Adoption {
-  /** The version of the entry in this group's log. */
-  readonly version: number;
-  readonly giver: number;
-  /** The source group's changes to the slots have versions below this one. */
-  readonly givenVersion: number;
 }
 
 export interface ChangesRead {
@@ -58,12 +50,6 @@ interface ReadOptions {
   readonly findValue?: FindValue;
   /** Whether the reader accepts changes without their values. By default such changes make the read return `gone`. */
   readonly takesOmittedValues?: boolean;
-}
-
-export interface Term {
-  readonly term: number;
-  /** The version that the log had reached when the term began. */
-  readonly from: number;
 }
 
 /** Where the histories of a log are on this node's disk. */

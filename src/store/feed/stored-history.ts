@@ -19,8 +19,8 @@ import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { GroupLog, WriteAheadLog } from '../../log/types.js';
 import { adoption, change, listOmitted, markOmitted, OMITTED_VALUES_LEVEL } from './change-codec.js';
-import type { Adoption, Term } from './change-feed.js';
 import { type Change, type HistoryPart, hasLargeValue, omitValue, sizeOfChange } from './change-history.js';
+import type { Adoption, Term } from './types.js';
 
 /** The change feed's state, other than the changes themselves, at a checkpoint. */
 export interface HistoryMark {

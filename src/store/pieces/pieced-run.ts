@@ -9,7 +9,6 @@ import { DecodeError } from '../../base/bytes.js';
 import { standIn } from '../collections/stored-value.js';
 import type { CommandDefinition } from '../command.js';
 import { keyIndex } from '../command-keys.js';
-import type { CommandRunner } from '../command-runner.js';
 import type { BucketKeySpace } from '../key-space.js';
 import { NO_TOKEN } from '../keys-ahead.js';
 import { commandById } from '../registry.js';
@@ -60,8 +59,19 @@ export function joinCommand(keyspace: BucketKeySpace, words: readonly Buffer[]):
     : undefined;
 }
 
+/** Runs the command once its chunks have been joined (`CommandRunner`). */
+interface JoinedCommandRunner {
+  run(
+    bucketId: number,
+    definition: CommandDefinition,
+    args: readonly Buffer[],
+    token: number,
+    reading: boolean,
+  ): Reply;
+}
+
 export function runWithPieces(
-  runner: Pick<CommandRunner, 'run'>,
+  runner: JoinedCommandRunner,
   keyspace: BucketKeySpace,
   words: readonly Buffer[],
 ): Reply {

@@ -23,7 +23,7 @@ import {
   storedPieces,
   stringIn,
 } from '../collections/stored-value.js';
-import type { KeySpace } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply } from '../reply.js';
 
 const SECTION = 1;

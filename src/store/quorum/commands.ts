@@ -17,7 +17,8 @@ import {
   type QuorumRecord,
   type WriteOutcome,
 } from '../../protocol/quorum/types.js';
-import type { CommandDefinition, ExecutionContext, KeySpace } from '../command.js';
+import type { CommandDefinition, ExecutionContext } from '../command.js';
+import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply, OK, type Reply } from '../reply.js';
 import type { BucketDescription } from '../types.js';
 import { SingleRecordKeySpace } from './single-record-key-space.js';

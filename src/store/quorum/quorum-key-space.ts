@@ -6,9 +6,9 @@
  */
 import { invariant } from '../../base/errors.js';
 import { slotOfToken, TOKEN_END, tokenOf } from '../../base/slots.js';
-import type { EngineRecord } from '../../engine/types.js';
+import type { EngineRecord } from '../../engine/record.js';
 import { storedString } from '../collections/stored-value.js';
-import type { KeySpace, KeyVisitor } from '../command.js';
+import type { KeySpace, KeyVisitor } from '../key-space-contract.js';
 import type { SlotSet } from '../slot-ranges.js';
 import type { StoredBucket } from './stored-bucket.js';
 

@@ -22,8 +22,8 @@ import {
   UNREADABLE,
   type VersionedRecords,
 } from '../../protocol/quorum/types.js';
-import type { KeySpace } from '../command.js';
 import type { DamagedRecord } from '../damaged-records.js';
+import type { KeySpace } from '../key-space-contract.js';
 import type { SlotSet } from '../slot-ranges.js';
 import type { BucketDescription, EngineProvider, JoinedBucket } from '../types.js';
 import type { BucketBounds } from './bucket-bounds.js';

@@ -1,9 +1,10 @@
 /** A node's records of all eventual buckets for anti-entropy: see `ReplicaContents`. */
+
+import type { RepairedBucket } from '../../protocol/anti-entropy/repair-groups.js';
 import type {
   RecordVisitor,
   RemovalContents,
   RemovingBucket,
-  RepairedBucket,
   RepairMergeResult,
   RepairVersionVisitor,
   ReplicaContents,

@@ -7,9 +7,10 @@
  */
 import { FIRST_LEVEL } from '../../base/levels.js';
 import { slotOf, tokenOf } from '../../base/slots.js';
-import type { EngineRecord } from '../../engine/types.js';
+import type { EngineRecord } from '../../engine/record.js';
 import { isDead, type QuorumRecord } from '../../protocol/quorum/types.js';
-import type { ExecutionContext, KeyVisitor } from '../command.js';
+import type { ExecutionContext } from '../command.js';
+import type { KeyVisitor } from '../key-space-contract.js';
 import { ReadOnlyKeySpace } from './quorum-key-space.js';
 
 const NO_KEY = Buffer.alloc(0);

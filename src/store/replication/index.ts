@@ -1,14 +1,21 @@
-/** The registry of replication kinds. This is their only list: configuration, help, errors and codecs follow from it. */
+/** The registry of replication kinds. Configuration, help, errors and codecs follow from it. */
 import { invariant } from '../../base/errors.js';
 import type { BucketDescription } from '../types.js';
 import type { ReplicationKind } from './kind.js';
 import { mencius } from './mencius.js';
+import type { ReplicationName } from './names.js';
 import { primary } from './primary.js';
 import { quorum } from './quorum.js';
 import { raft } from './raft.js';
 
-export const REPLICATIONS = [raft, quorum, primary, mencius] as const;
-export type ReplicationName = (typeof REPLICATIONS)[number]['name'];
+export type { ReplicationName } from './names.js';
+
+export const REPLICATIONS = [
+  raft,
+  quorum,
+  primary,
+  mencius,
+] as const satisfies readonly ReplicationKind<ReplicationName>[];
 
 const NAMES = REPLICATIONS.map(({ name }) => name);
 

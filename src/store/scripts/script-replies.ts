@@ -2,9 +2,9 @@
 
 import { LIMITS } from '../../base/limits.js';
 import type { Meter } from '../../script/meter.js';
+import { NULL_POINTER } from '../../script/pointer.js';
 import { LuaTable } from '../../script/table.js';
 import type { LuaValue } from '../../script/values.js';
-import { NULL_POINTER } from '../../script/values.js';
 import { scoreText } from '../collections/scores.js';
 import {
   BigNumberReply,
@@ -21,9 +21,7 @@ import {
   SimpleString,
   VerbatimReply,
 } from '../reply.js';
-
-/** Called with the bytes of each string, which the script pays for. */
-export type Spend = (bytes: number) => void;
+import type { Spend } from '../undo-list.js';
 
 /** Deeper results are cut off: a table may contain itself. */
 const MAX_DEPTH = 100;

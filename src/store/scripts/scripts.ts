@@ -10,7 +10,7 @@ import { type ScriptCall as EngineCall, ScriptEngine, ScriptFailure } from '../.
 import type { ScriptHost } from '../../script/library/redis.js';
 import { type Budget, FULL_BUDGET, MAX_STEPS, ScriptEnded, type TimeLimit } from '../../script/meter.js';
 import { LuaSyntaxError } from '../../script/parse.js';
-import type { CommandDefinition, ExecutionContext } from '../command.js';
+import type { CommandDefinition, ExecutionContext, ScriptRunner } from '../command.js';
 import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
 import { levelTooLow } from '../command-levels.js';
 import { quoinEval } from '../commands/quoin-eval.js';
@@ -69,7 +69,7 @@ export function wasEnded(reply: Reply): boolean {
   return reply instanceof ErrorReply && reply.code === 'SCRIPT_LIMIT';
 }
 
-export class Scripts {
+export class Scripts implements ScriptRunner {
   /** While this is set, scripts are limited by time and memory instead of counted steps. It must not be set for a replay. */
   timeLimit: TimeLimit | undefined;
   /** The node that has this state machine. Only timed runs and single read-only scripts see it. */

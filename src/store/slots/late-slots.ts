@@ -11,12 +11,12 @@
 import { LIMITS } from '../../base/limits.js';
 import { unlessDamaged } from '../../engine/damage.js';
 import { BatchCursor } from '../batch.js';
-import type { CommandDefinition } from '../command.js';
+import type { BucketCommand, CommandDefinition } from '../command.js';
 import type { OpenBuckets } from '../open-buckets.js';
 import { commandById } from '../registry.js';
 import type { Reply } from '../reply.js';
 import { NO_SLOT, type SessionTable } from '../sessions.js';
-import type { BucketCommand, BucketDescription } from '../types.js';
+import type { BucketDescription } from '../types.js';
 import type { LateCommands, MissingSlots } from './missing-slots.js';
 
 /** A command that a late slot has missed. */

@@ -13,7 +13,7 @@
  * large string is complete when its watchers are notified.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
-import type { EngineRecord } from '../../engine/types.js';
+import type { EngineRecord } from '../../engine/record.js';
 import { CHANGE_TYPES, type Change } from '../feed/change-history.js';
 import type { Removal } from '../removed-versions.js';
 

@@ -12,6 +12,7 @@ import { isOfElements, ownerIdOf } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
 import { RecordDamaged } from '../../engine/damage.js';
 import { ScriptEnded, type TimeLimit } from '../../script/meter.js';
+import type { BucketCommand } from '../command.js';
 import { firstKeyIn } from '../command-keys.js';
 import { encodeUsedScript } from '../commands/quoin-effects.js';
 import { NO_TOKEN } from '../keys-ahead.js';
@@ -24,7 +25,6 @@ import { isLongerThan } from '../reply-parts.js';
 import type { ScriptNode } from '../scripts/script-node.js';
 import { wasEnded } from '../scripts/scripts.js';
 import type { ScriptSources } from '../scripts/sources.js';
-import type { BucketCommand } from '../types.js';
 import { type BucketEffects, encodeEffects } from './effects.js';
 import { OverlayEngine, type OverlayHost } from './overlay-engine.js';
 import {

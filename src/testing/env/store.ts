@@ -7,14 +7,8 @@ import { asError } from '../../base/errors.js';
 import { recordChecksum } from '../../engine/checksum.js';
 import { DEFAULT_ENGINE } from '../../engine/engines.js';
 import { RecordTable } from '../../engine/memory/record-table.js';
-import type {
-  DiskBatch,
-  DiskStore,
-  DiskTable,
-  EngineRecord,
-  RecordSummary,
-  ScanVisitor,
-} from '../../engine/types.js';
+import type { EngineRecord } from '../../engine/record.js';
+import type { DiskBatch, DiskStore, DiskTable, RecordSummary, ScanVisitor } from '../../engine/types.js';
 import type { Clock } from '../../env/env.js';
 
 /** The store state that survives a killed process. */

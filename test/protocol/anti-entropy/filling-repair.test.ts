@@ -1,7 +1,7 @@
 /** Anti-entropy of nodes that have lost their disks: what they compare, and when that is over. */
 import { describe, expect, it } from 'vitest';
 import { Filling } from '../../../src/protocol/anti-entropy/filling.js';
-import type { RepairedBucket } from '../../../src/protocol/anti-entropy/types.js';
+import type { RepairedBucket } from '../../../src/protocol/anti-entropy/repair-groups.js';
 import type { NodeId } from '../../../src/protocol/quorum/types.js';
 import { BUCKET, keyInSlot, RepairPair, versionAt } from './repair-pair.js';
 

@@ -5,9 +5,9 @@
 import { slotOfToken, tokenOf } from '../../../src/base/slots.js';
 import { recordChecksum, recordDigest } from '../../../src/engine/checksum.js';
 import { mergeOrder } from '../../../src/engine/merge-order.js';
+import type { RepairedBucket } from '../../../src/protocol/anti-entropy/repair-groups.js';
 import type {
   RecordVisitor,
-  RepairedBucket,
   RepairMergeResult,
   RepairVersionVisitor,
   ReplicaContents,

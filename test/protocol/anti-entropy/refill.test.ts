@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { Refill } from '../../../src/protocol/anti-entropy/refill.js';
-import type { RepairGroup } from '../../../src/protocol/anti-entropy/types.js';
+import type { RepairGroup } from '../../../src/protocol/anti-entropy/repair-groups.js';
 
 const HOUR_MS = 3_600_000;
 

@@ -11,7 +11,7 @@ import { decode, encode } from '../../../src/base/codec.js';
 import { slotOf } from '../../../src/base/slots.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
-import type { RepairGroup } from '../../../src/protocol/anti-entropy/types.js';
+import type { RepairGroup } from '../../../src/protocol/anti-entropy/repair-groups.js';
 import { applyHintChange, hintChange } from '../../../src/protocol/hints/codec.js';
 import { HintHandoff } from '../../../src/protocol/hints/hint-handoff.js';
 import type { HintChange } from '../../../src/protocol/hints/types.js';

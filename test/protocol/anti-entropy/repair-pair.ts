@@ -5,11 +5,8 @@ import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js'
 import { repairMessage } from '../../../src/protocol/anti-entropy/codec.js';
 import type { Filling } from '../../../src/protocol/anti-entropy/filling.js';
 import type { RepairMessage } from '../../../src/protocol/anti-entropy/messages.js';
-import type {
-  AntiEntropyOptions,
-  OutgoingRepair,
-  RepairedBucket,
-} from '../../../src/protocol/anti-entropy/types.js';
+import type { RepairedBucket } from '../../../src/protocol/anti-entropy/repair-groups.js';
+import type { AntiEntropyOptions, OutgoingRepair } from '../../../src/protocol/anti-entropy/types.js';
 import type { MutationBatch, NodeId } from '../../../src/protocol/quorum/types.js';
 import { composeVersion } from '../../../src/protocol/time/hybrid-clock.js';
 import { seededRandom } from '../../support/seeded-random.js';

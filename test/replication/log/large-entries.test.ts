@@ -1,6 +1,6 @@
 /** What large entries that are on their way between members must not hold up. */
 import { expect, test } from 'vitest';
-import { CALM_NETWORK } from '../../../sim/network.js';
+import { CALM_NETWORK } from '../../../sim/network-faults.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { RaftMessage } from '../../../src/protocol/raft/types.js';
 import { AMPLE_ROOM } from '../../../src/replication/disk-room.js';

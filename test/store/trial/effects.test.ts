@@ -3,7 +3,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { RealWatchdog } from '../../../src/env/real/watchdog.js';
 import { asLogged, type EntryTrial, type QueuedCommand } from '../../../src/replication/log/entry-trial.js';
-import { checkArity } from '../../../src/store/arguments.js';
+import { checkArity } from '../../../src/store/arity.js';
 import { encodeTick } from '../../../src/store/batch.js';
 import { quoinEffects, TRIAL_OUTDATED } from '../../../src/store/commands/quoin-effects.js';
 import type { Change } from '../../../src/store/feed/change-history.js';

@@ -16,7 +16,7 @@ import { type ShardMove, shardMovesOf } from '../../../placement/modulo.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { readSlotMoves, writeSlotMoves } from '../../../store/slots/slot-entries.js';
 import type { SlotMove, SlotTable } from '../../../store/slots/slot-table.js';
-import type { SlotMoverHost } from './slot-mover.js';
+import type { SlotMoverHost } from './types.js';
 
 export interface GivenSlotsOptions {
   readonly group: number;

@@ -10,16 +10,19 @@
  */
 import { loggedReplications } from '../../../cluster/logs.js';
 import type { ClusterMap } from '../../../cluster/map.js';
+import type { GroupStateMachine } from '../../../store/group-state-machine.js';
 import type { ReplicationName } from '../../../store/replication/index.js';
 import { primary } from '../../../store/replication/primary.js';
 import type { SlotMove } from '../../../store/slots/slot-table.js';
-import type { SlotReplica } from '../slot-replica.js';
+
+/** A replica of another log of the group. */
+interface SiblingReplica {
+  readonly machine: GroupStateMachine;
+  readonly areMigrationsCommitted: boolean;
+}
 
 /** Returns this node's replica of a group for a replication kind, if that replica has a state. */
-type FindReplica = (
-  replication: string,
-  group: number,
-) => Pick<SlotReplica, 'machine' | 'areMigrationsCommitted'> | undefined;
+type FindReplica = (replication: string, group: number) => SiblingReplica | undefined;
 
 export class MoveOrder {
   readonly #replication: ReplicationName;

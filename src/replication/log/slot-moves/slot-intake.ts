@@ -19,17 +19,16 @@
  */
 import { ByteReader } from '../../../base/bytes.js';
 import { decode, encode } from '../../../base/codec.js';
-import type { ClusterMap } from '../../../cluster/map.js';
-import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
+import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { Adoption, Freeze } from '../../../store/slots/slot-entries.js';
 import type { SlotMove } from '../../../store/slots/slot-table.js';
-import type { GroupStateMachine } from '../../../store/types.js';
 import { SlotReceiver, type SlotTarget } from '../slot-receiver.js';
 import type { SlotReplica } from '../slot-replica.js';
 import { decodeSlotChunk, SLOT_PROGRESS, SLOT_QUESTION, type SlotChunk } from '../slot-transfer-codec.js';
 import { mayLoseFreeze } from './given-slots.js';
 import { PROGRESS, SLOT_REPORT, type SlotOrder } from './slot-intake-codec.js';
+import type { GiverHere } from './types.js';
 
 /** Pause before another member is asked for a slot. */
 const RETRY_MS = 100;
@@ -44,25 +43,6 @@ const GATHER_MS = 200;
 const GIVE_UP_MS = 10_000;
 
 const NO_CHANGE = { version: 0, timeMs: 0 };
-
-/** The source group's replica on this node. */
-export interface GiverHere {
-  readonly machine: Pick<GroupStateMachine, 'slotTable' | 'missingSlots'>;
-  readonly isReady: boolean;
-  /** Returns whether the state is complete and reflects this entry, and not another one at the same index. */
-  hasApplied(index: number, term: number): boolean;
-}
-
-/** The parts of the node that `SlotIntake` uses. */
-export interface SlotIntakeNode {
-  map(): ClusterMap | undefined;
-  toNode(node: NodeId, group: number, kind: MessageKind, body: Buffer): void;
-  /** The number of a group's log. */
-  logOf(group: number): number;
-  replicaHere(group: number): GiverHere | undefined;
-  /** Called when a replica of this node has applied an entry about slots. */
-  slotsChanged(): void;
-}
 
 interface ComingSlot extends SlotMove {
   /** An `index` of 0 means that the slot is not frozen yet. */

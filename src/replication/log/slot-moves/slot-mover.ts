@@ -32,6 +32,7 @@ import type { ClusterMap, SlotMovement } from '../../../cluster/map.js';
 import type { ArrivedSlots } from '../../../cluster/map-change.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
+import type { GroupStateMachine } from '../../../store/group-state-machine.js';
 import {
   encodeDrop,
   encodeForget,
@@ -42,15 +43,11 @@ import {
   writeSlotMoves,
 } from '../../../store/slots/slot-entries.js';
 import type { SlotMove } from '../../../store/slots/slot-table.js';
-import type { GroupStateMachine } from '../../../store/types.js';
 import type { SlotReplica } from '../slot-replica.js';
 import { type ComingSlot, GivenSlots, mayLoseFreeze } from './given-slots.js';
-import type { MoveOrder } from './move-order.js';
-import type { MovePace } from './move-pace.js';
-import type { MoveRounds } from './move-rounds.js';
-import type { SlotIntakeNode } from './slot-intake.js';
 import { PROGRESS, SLOT_ORDER, SLOT_REPORT, type SlotOrder, type SlotProgress } from './slot-intake-codec.js';
 import type { SlotWitnesses } from './slot-witnesses.js';
+import type { SlotMoverHost } from './types.js';
 
 /** Kinds of messages about moving slots, between the leaders of two groups or between a leader and its members. */
 export const SLOT_MOVE_KINDS: readonly MessageKind[] = [
@@ -61,19 +58,6 @@ export const SLOT_MOVE_KINDS: readonly MessageKind[] = [
   MESSAGE.slotsComing,
   MESSAGE.slotsHeld,
 ];
-
-/** The parts of the node that slot migration uses. */
-export interface SlotMoverHost extends SlotIntakeNode {
-  /** Sends a message to the leader of a group, which may be this node. The message is dropped if no leader is known. */
-  toLeader(group: number, kind: MessageKind, body: Buffer): void;
-  /** Reports to group 0 that these slots have arrived in the logs of these replication kinds. */
-  report(slots: readonly ArrivedSlots[], replications: readonly string[]): void;
-  /** Shared by all groups of the node. */
-  readonly pace: MovePace;
-  readonly rounds: MoveRounds;
-  /** Determines when this log may migrate a slot, relative to the group's other logs. */
-  readonly order: MoveOrder;
-}
 
 /** The source group's metadata for slots that it has frozen: everything except their records. */
 interface Offer {

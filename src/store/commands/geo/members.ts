@@ -1,7 +1,8 @@
 /** GEOADD, GEOPOS, GEOHASH and GEODIST. */
 import { integerText, isWord, SYNTAX_ERROR } from '../../arguments.js';
 import { SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition, KeySpace } from '../../command.js';
+import type { CommandDefinition } from '../../command.js';
+import type { KeySpace } from '../../key-space-contract.js';
 import { ErrorReply, NULL_ARRAY } from '../../reply.js';
 import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
 import { zadd } from '../sorted-set/zadd.js';

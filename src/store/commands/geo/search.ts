@@ -1,8 +1,9 @@
 /** GEOSEARCH, GEOSEARCHSTORE, and their older forms GEORADIUS and GEORADIUSBYMEMBER. */
 import type { CollectionSizes } from '../../collections/collection-sizes.js';
 import { SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition, KeySpace } from '../../command.js';
+import type { CommandDefinition } from '../../command.js';
 import type { KeyShape } from '../../command-keys.js';
+import type { KeySpace } from '../../key-space-contract.js';
 import { ErrorReply, type Reply } from '../../reply.js';
 import { ONE_KEY, READS_COLLECTION, TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
 import { type FoundMember, findSpans, membersWithin } from './area.js';

@@ -2,7 +2,8 @@
 import { wrongArgumentCount } from '../../arguments.js';
 import { refusalOfNames } from '../../collections/collection.js';
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition, KeySpace } from '../../command.js';
+import type { CommandDefinition } from '../../command.js';
+import type { KeySpace } from '../../key-space-contract.js';
 import type { ErrorReply } from '../../reply.js';
 import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
 

@@ -4,7 +4,8 @@
  */
 import { DecodeError } from '../../../base/bytes.js';
 import { NOT_AN_INTEGER, parseCount } from '../../arguments.js';
-import type { CommandDefinition, KeySpace } from '../../command.js';
+import type { CommandDefinition } from '../../command.js';
+import type { KeySpace } from '../../key-space-contract.js';
 import { decodePiecedCall, encodePiecedCall, headInArgument } from '../../pieces/pieced-call.js';
 import { PiecedString } from '../../pieces/pieced-string.js';
 import { ErrorReply, OK } from '../../reply.js';

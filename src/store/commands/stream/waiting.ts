@@ -2,10 +2,10 @@
 import { typeOfStored } from '../../collections/stored-value.js';
 import { Stream } from '../../collections/stream.js';
 import { idText, MAX_ID, type StreamId } from '../../collections/stream-id.js';
-import type { CommandDefinition, KeySpace } from '../../command.js';
+import type { CommandDefinition, Demand, Waiting } from '../../command.js';
+import type { KeySpace } from '../../key-space-contract.js';
 import { ErrorReply } from '../../reply.js';
 import { MOVING_KEYS, READS_COLLECTION } from '../../shapes.js';
-import type { Demand, Waiting } from '../../waiting.js';
 import { keysOfRead, parseReadRequest, type ReadRequest } from './read-request.js';
 
 const STREAM_GONE = new ErrorReply('WRONG_ARGUMENTS', 'UNBLOCKED the stream key no longer exists');

@@ -1,0 +1,53 @@
+/** The settings of a comparison, as `options.ts` reads them from the command line. */
+import type { SyncMode } from '../../src/log/types.js';
+import type { GrowthOptions } from '../growth/growth.js';
+import type { Machines } from '../load/machine-cluster.js';
+import type { ScaleOptions } from '../scale/scale.js';
+import type { SystemName } from '../systems/system.js';
+
+export interface CompareOptions {
+  readonly only: ReadonlySet<string>;
+  readonly systems: ReadonlySet<SystemName>;
+  /** `storage.sync` of Quoin's nodes, for the rates and the failover. */
+  readonly sync: SyncMode;
+  readonly rounds: number;
+  /** Requests of an unpipelined run; pipelined runs take four times as many. */
+  readonly requests: number;
+  /** A run gets more requests if it would take less time, as estimated from its warm-up. */
+  readonly leastSeconds: number;
+  /** Number of uncounted requests of the same kind before each run. Pipelined runs have four times as many. */
+  readonly warmUpRequests: number;
+  /** Where the nodes and clients of the evaluation run. Absent: on this machine. */
+  readonly machines?: Machines | undefined;
+  /** Duration of each load of the evaluation, the optimizations and the limits. */
+  readonly loadMs: number;
+  /** Duration of each load of `strings`, `types`, `sizes` and `valkey`. */
+  readonly seconds: number;
+  /** `storage.checkpointInterval` of Quoin's nodes in `types` and `sizes`. */
+  readonly checkpointSeconds: number;
+  /** Number of keys, fields or members that the loads of `strings`, `types` and `valkey` overwrite. */
+  readonly overwrittenKeys: number;
+  /** Directory for the results. Absent: they are only printed. */
+  readonly results: string | undefined;
+  /** Duration of each measurement of `client` and `grpc`. */
+  readonly clientTurnMs: number;
+  readonly kills: number;
+  readonly etcdKills: number;
+  /** Number of keys of the measure `repair`, and how long it waits for equal replicas. */
+  readonly repairKeys: number;
+  readonly repairLimitMs: number;
+  /** Duration of each run of the measure `slow-replica`. */
+  readonly slowReplicaSeconds: number;
+  /** Number of keys of the measure `moving`, with 1 KB each. */
+  readonly movingKeys: number;
+  /** Number of keys that the measure `engines` writes to each node. */
+  readonly engineKeys: number;
+  /** Elements of each large collection of the measures `sizes` and `footprint`. */
+  readonly typeElements: number;
+  readonly growth: GrowthOptions;
+  readonly scale: ScaleOptions;
+  readonly seeds: number;
+  readonly seedSteps: number;
+  readonly format: 'text' | 'json' | 'markdown';
+  readonly progress: boolean;
+}

@@ -1,0 +1,40 @@
+/** One node of a simulated cluster, across its restarts. */
+import type { Release } from '../src/base/levels.js';
+import type { NodeServer } from '../src/server/types.js';
+import type { SimulatedMachine } from './env.js';
+import type { MisplacedDisk } from './misplaced-disk.js';
+import type { NodeStorage } from './storage.js';
+import type { Underway } from './underway.js';
+
+export interface ClusterNode {
+  readonly index: number;
+  /** Another node may take over the machine on a ring, under another id. */
+  id: string;
+  readonly machine: SimulatedMachine;
+  readonly storage: NodeStorage;
+  state: 'down' | 'starting' | 'running';
+  server: NodeServer | undefined;
+  /** The release that the node runs, or starts with next. */
+  release: Release;
+  /** Why the server has failed. */
+  failure: Error | undefined;
+  lives: number;
+  /** When the present process was started. */
+  startedAtMs: number;
+  /** Reverses the bit that was flipped on the disk. */
+  undoFlip: (() => void) | undefined;
+  /** Number of failed syncs at the start of this life. Further ones excuse a failure of the node. */
+  excusedFailures: number;
+  /** The operator does not restart this node. */
+  retired: boolean;
+  /** The node joins an existing cluster. */
+  joins: boolean;
+  /** The node was told to leave. */
+  isLeaving: boolean;
+  /** The node is not restarted before this time. */
+  awayUntilMs: number;
+  /** The disk was replaced by an empty one. */
+  wiped: boolean;
+  readonly misplaced: MisplacedDisk;
+  readonly underWay: Set<Underway>;
+}

@@ -1,0 +1,30 @@
+/** What a replica with data needs from its node, in addition to `replica-host.ts`. */
+
+import type { NodeLevel } from '../../base/node-level.js';
+import type { KnownMap } from '../../cluster/known-map.js';
+import type { NodeId } from '../../protocol/log-core.js';
+import type { ClusterTime } from '../../protocol/time/cluster-time.js';
+import type { ScriptWatch } from '../script-watch.js';
+import type { ReplicaHost } from './replica-host.js';
+import type { SlotMoverHost } from './slot-moves/types.js';
+
+/** Receives the results, for the node's log file. */
+export interface DivergenceListener {
+  /** These slots differ from the majority, and are fetched again. */
+  wrongSlots(group: number, slots: readonly number[]): void;
+  /** Members differ in these slots, and no majority agrees. */
+  undecidedSlots(group: number, slots: readonly number[]): void;
+  /** Reports a key that differs in such a slot. Version 0 means that the key does not exist. */
+  differingKey(bucketId: number, key: Buffer, version: number, other: NodeId, otherVersion: number): void;
+}
+
+export interface DataReplicaHost extends ReplicaHost {
+  readonly slots: SlotMoverHost;
+  readonly time: ClusterTime;
+  readonly level: NodeLevel;
+  readonly scriptWatch: ScriptWatch;
+  /** The interval at which members of a group compare their slots; 0: never. */
+  readonly compareIntervalMs: number;
+  readonly divergence: DivergenceListener;
+  readonly known: Pick<KnownMap, 'bucketsOf' | 'nextBucketId'>;
+}

@@ -1,0 +1,27 @@
+/** The logs of one protocol on this node (`LogGroups`), as routes and replica reads use them. */
+import type { NodeLevel } from '../../base/node-level.js';
+import type { KnownMap } from '../../cluster/known-map.js';
+import type { Clock } from '../../env/env.js';
+import type { PeerHub } from '../../peers/peer-hub.js';
+import type { NodeId } from '../../protocol/log-core.js';
+import type { BusyNotices } from '../busy-notices.js';
+import type { ClientClock } from '../client-clock.js';
+import type { Pump } from '../pump.js';
+import type { DataReplica } from './data-replica.js';
+
+export interface LocalGroups {
+  readonly host: {
+    readonly self: NodeId;
+    readonly env: { readonly clock: Pick<Clock, 'monotonicMs'> };
+    readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
+    readonly peers: PeerHub;
+    readonly pump: Pick<Pump, 'schedule'>;
+    readonly busy: Pick<BusyNotices, 'isBusy'>;
+    readonly level: Pick<NodeLevel, 'inUse'>;
+    readonly known: Pick<KnownMap, 'bucketsById'>;
+  };
+  /** Number of requests that were sent to other nodes since the start. */
+  requestsForwarded: number;
+  /** Returns this node's replica of a group, if the node is a member of the group. */
+  member(group: number): DataReplica | undefined;
+}
