@@ -1,8 +1,8 @@
 /** The operations that commands on keys need from a bucket, independent of the protocol. */
 import type { PlainReply } from '../base/plain-reply.js';
 import type { EntriesOptions, KeyedEntry } from '../client/bucket.js';
+import type { BucketHandle } from '../client/bucket-handle.js';
 import type { Change, WatchOptions } from '../client/changes.js';
-import type { KeyBucket } from '../client/key-bucket.js';
 
 /** The condition for writing a key, or undefined for an unconditional write. */
 export type PutCondition = 'absent' | 'present' | undefined;
@@ -20,7 +20,7 @@ export interface KeyStore {
   readCollection(name: string, args: readonly Buffer[]): Promise<PlainReply>;
 }
 
-export function keyStoreOver(bucket: KeyBucket): KeyStore {
+export function keyStoreOver(bucket: BucketHandle): KeyStore {
   return {
     get: (key) => bucket.get(key),
     delete: (key) => bucket.delete(key),

@@ -14,7 +14,6 @@ import { LIMITS } from '../base/limits.js';
 import { Attempts } from './attempts.js';
 import type { Call, Transports } from './call.js';
 import { ClusterPlaces } from './channel-places.js';
-import { Computations } from './computations.js';
 import { NoAnswer, unreachable } from './exchange.js';
 import { HttpTransport } from './http-transport.js';
 import { KeyCall, TOO_LONG } from './key-call.js';
@@ -207,8 +206,6 @@ class CallInFlight<Result> implements PendingRequest {
 export class Caller implements Transports {
   /** Undefined if the runtime has no TCP connections, or `linksLeaders` is false. */
   readonly links: LeaderLinks | undefined;
-  /** The `getOrSet` computations, shared by all bucket handles. */
-  readonly computations = new Computations();
   /** Undefined if the runtime has no TCP connections, or `linksLeaders` is false. */
   readonly presence: Presence | undefined;
   isClosed = false;

@@ -14,15 +14,17 @@ import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { checkBucketName } from './arguments.js';
 import type { Bucket } from './bucket.js';
+import { BucketHandle } from './bucket-handle.js';
 import { Caller, MAX_INFLIGHT } from './caller.js';
 import { ClusterPlaces } from './channel-places.js';
 import { Channels, type Messaging } from './channels.js';
+import { Computations } from './computations.js';
 import { type BucketCreator, requestBucket } from './create-bucket.js';
-import { KeyBucket } from './key-bucket.js';
 import { KnownOptions } from './known-options.js';
 import { type Login, NOBODY } from './login.js';
 import { NearCaches } from './near-cache/near-caches.js';
 import type { HandleOptions } from './near-cache/options.js';
+import { NetworkTransport } from './network-transport.js';
 import { isRedisAddress } from './node-choice.js';
 import { readNodeUrls, type TypedNode } from './node-urls.js';
 import { builtinModule } from './platform.js';
@@ -162,12 +164,14 @@ export function connect(options: ConnectOptions): Client {
   const places = new ClusterPlaces(caller.nodes, login, caller.attemptTimeoutMs);
   const channels = new Channels(places, timeoutMs);
   const nearCaches = new NearCaches();
+  const computations = new Computations();
+  const openBucket = (name: string) => new BucketHandle(new NetworkTransport(name, caller), computations);
   return {
     bucket: (name = defaultBucket, handling) =>
-      nearCaches.handleOf(new KeyBucket(checkBucketName(name), caller), handling),
+      nearCaches.handleOf(openBucket(checkBucketName(name)), handling),
     createBucket: async (policy, { signal } = {}) => {
       await requestBucket(caller, policy, signal);
-      return new KeyBucket(policy.name, caller);
+      return openBucket(policy.name);
     },
     publish: (channel, message, publishing) => channels.publish(channel, message, publishing),
     subscribe: (channel, subscribing) => channels.subscribe(channel, subscribing),

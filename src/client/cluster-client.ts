@@ -5,11 +5,12 @@
 import { asList, asObject, type JsonObject } from '../base/json-values.js';
 import { checkBucketName } from './arguments.js';
 import { findNode, type NodeSearch } from './ask-node.js';
+import { BucketHandle } from './bucket-handle.js';
 import { Caller } from './caller.js';
 import type { HttpRequest } from './exchange.js';
 import { JsonCall } from './json-call.js';
-import { KeyBucket } from './key-bucket.js';
 import type { Login } from './login.js';
+import { NetworkTransport } from './network-transport.js';
 import { parseNodeUrl } from './node-choice.js';
 import { httpScheme } from './tls.js';
 
@@ -51,8 +52,8 @@ export class ClusterClient {
   }
 
   /** Throws WRONG_ARGUMENTS for an invalid name. */
-  bucket(name: string): KeyBucket {
-    return new KeyBucket(checkBucketName(name), this.#caller);
+  bucket(name: string): BucketHandle {
+    return new BucketHandle(new NetworkTransport(checkBucketName(name), this.#caller));
   }
 
   /** Sends a request about the cluster or its buckets. Resolves to the JSON of the response, or to an empty object if it has none. */

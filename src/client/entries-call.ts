@@ -1,16 +1,11 @@
 /** One page of a bucket's entries, in key order. `Bucket.entries` requests one page after another. */
 import type { EntriesQuestion } from './arguments.js';
 import type { KeyedEntry } from './bucket.js';
+import type { Page } from './bucket-transport.js';
 import { HttpCall, unexpectedAnswer } from './call.js';
 import type { HttpAnswer, HttpRequest } from './exchange.js';
 import { keyIn, percentEncode, queryOf } from './key-requests.js';
 import { jsonObjectOf } from './problem.js';
-
-export interface EntriesPage {
-  readonly entries: readonly KeyedEntry[];
-  /** Where the next page begins, or null if this is the last page. */
-  readonly cursor: string | null;
-}
 
 function entryIn(item: unknown): KeyedEntry {
   const { key, value = '', version } = (item ?? {}) as Readonly<Record<string, unknown>>;
@@ -20,7 +15,7 @@ function entryIn(item: unknown): KeyedEntry {
   return entry;
 }
 
-export class EntriesCall extends HttpCall<EntriesPage> {
+export class EntriesCall extends HttpCall<Page<KeyedEntry>> {
   readonly #bucket: string;
   readonly #path: string;
 
@@ -65,10 +60,10 @@ export class EntriesCall extends HttpCall<EntriesPage> {
     return { method: 'GET', path: this.#path, headers: {}, body: undefined };
   }
 
-  resultOfAnswer({ body }: HttpAnswer): EntriesPage {
+  resultOfAnswer({ body }: HttpAnswer): Page<KeyedEntry> {
     const { entries, cursor } = jsonObjectOf(body) ?? {};
     if (!Array.isArray(entries)) throw unexpectedAnswer('no list of entries');
     if (cursor !== null && typeof cursor !== 'string') throw unexpectedAnswer('no cursor');
-    return { entries: entries.map(entryIn), cursor };
+    return { items: entries.map(entryIn), cursor };
   }
 }

@@ -8,6 +8,7 @@ import { toExpiryDate } from '../base/expiry-date.js';
 import { LIMITS } from '../base/limits.js';
 import { slotOf } from '../base/slots.js';
 import { type Bytes, type Entry, ownBytes } from './bucket.js';
+import type { KeyCallOptions } from './bucket-transport.js';
 import { HttpCall } from './call.js';
 import type { HttpAnswer, HttpRequest } from './exchange.js';
 import { expiryOf, percentEncode, queryOf, versionOf } from './key-requests.js';
@@ -93,17 +94,10 @@ export abstract class KeyCall<Result> extends HttpCall<Result> {
   }
 }
 
-/** The options of a read. Undefined fields use the bucket's defaults. */
-export interface ReadChoice {
-  /** Replicas that must answer. */
-  readonly r: number | undefined;
-  readonly maxStalenessMs: number | undefined;
-}
-
 abstract class ReadingCall<Result> extends KeyCall<Result> {
-  readonly #choice: ReadChoice;
+  readonly #choice: KeyCallOptions;
 
-  constructor(words: BucketWords, key: Bytes, choice: ReadChoice) {
+  constructor(words: BucketWords, key: Bytes, choice: KeyCallOptions) {
     super(words, key);
     this.#choice = choice;
   }
@@ -182,18 +176,7 @@ export class EntryCall extends ReadingCall<Entry | undefined> {
   }
 }
 
-/** The options of a write. Undefined fields use the bucket's defaults. */
-export interface WriteChoice {
-  readonly ttlMs: number | undefined;
-  /** Replicas that must acknowledge the write. */
-  readonly w: number | undefined;
-  /** The version that the key must have, or whether it must exist. */
-  readonly expected?: number | 'absent' | 'present';
-  /** Fencing token: the write fails unless this token still holds the lock. */
-  readonly token?: number | undefined;
-}
-
-function conditionOf({ expected }: WriteChoice): Readonly<Record<string, string>> {
+function conditionOf({ expected }: KeyCallOptions): Readonly<Record<string, string>> {
   if (expected === undefined) return {};
   if (expected === 'absent') return { 'if-none-match': '*' };
   return { 'if-match': expected === 'present' ? '*' : `"${expected}"` };
@@ -202,9 +185,9 @@ function conditionOf({ expected }: WriteChoice): Readonly<Record<string, string>
 /** Resolves to the new version. */
 export class WriteCall extends KeyCall<number> {
   readonly #value: Buffer;
-  readonly #choice: WriteChoice;
+  readonly #choice: KeyCallOptions;
 
-  constructor(words: BucketWords, key: Bytes, value: Bytes, choice: WriteChoice) {
+  constructor(words: BucketWords, key: Bytes, value: Bytes, choice: KeyCallOptions) {
     super(words, key);
     this.#value = ownBytes(value);
     this.#choice = choice;
@@ -281,7 +264,7 @@ export class RemoveCall extends KeyCall<boolean> {
   readonly #w: number | undefined;
   readonly #token: number | undefined;
 
-  constructor(words: BucketWords, key: Bytes, { w, token }: Pick<WriteChoice, 'w' | 'token'>) {
+  constructor(words: BucketWords, key: Bytes, { w, token }: KeyCallOptions) {
     super(words, key);
     this.#w = w;
     this.#token = token;

@@ -4,6 +4,7 @@
  */
 import type { JsonObject } from '../base/json-values.js';
 import type { Bytes } from './bucket.js';
+import type { KeyCallOptions } from './bucket-transport.js';
 import { unexpectedAnswer } from './call.js';
 import type { HttpAnswer, HttpRequest } from './exchange.js';
 import { type BucketWords, KeyCall, R, TOKEN, TTL } from './key-call.js';
@@ -17,7 +18,7 @@ import { STAMP_WORDS, type WriteStamp } from './write-sessions.js';
 export function operationsRequest(
   bucket: string,
   operations: readonly JsonObject[],
-  choice: Pick<OperationChoice, 'r' | 'token'> = {},
+  choice: Pick<KeyCallOptions, 'r' | 'token'> = {},
 ): HttpRequest {
   const { r, token } = choice;
   return {
@@ -36,7 +37,7 @@ export function resultsIn({ body }: HttpAnswer): readonly JsonObject[] {
 }
 
 /** Describes how one such command is encoded and decoded in both protocols. */
-export interface KeyOperation<Result> {
+interface KeyOperation<Result> {
   /** The operation's name in traces. */
   readonly name: string;
   readonly command: Buffer;
@@ -83,17 +84,6 @@ export const TOUCH: KeyOperation<boolean> = {
   resultIn: ({ changed }) => changed === true,
 };
 
-export interface OperationChoice {
-  /** The command argument after the key. */
-  readonly argument?: number | undefined;
-  /** Time to live of a counter that an increment creates. */
-  readonly ttlMs?: number | undefined;
-  /** Replicas that must answer a read. */
-  readonly r?: number | undefined;
-  /** Fencing token: the write fails unless this token still holds the lock. */
-  readonly token?: number | undefined;
-}
-
 export class OperationCall<Result> extends KeyCall<Result> {
   readonly #operation: KeyOperation<Result>;
   readonly #argument: number | undefined;
@@ -101,11 +91,13 @@ export class OperationCall<Result> extends KeyCall<Result> {
   readonly #r: number | undefined;
   readonly #token: number | undefined;
 
+  /** `argument` follows the key in the command. `ttlMs` is the time to live of a counter that an increment creates. */
   constructor(
     words: BucketWords,
     operation: KeyOperation<Result>,
     key: Bytes,
-    { argument, ttlMs, r, token }: OperationChoice,
+    { ttlMs, r, token }: KeyCallOptions,
+    argument?: number,
   ) {
     super(words, key);
     this.#operation = operation;

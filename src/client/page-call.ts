@@ -1,16 +1,11 @@
 /** One page of a bucket's keys. A scan requests one page after another. */
+import type { Page } from './bucket-transport.js';
 import { HttpCall, unexpectedAnswer } from './call.js';
 import type { HttpAnswer, HttpRequest } from './exchange.js';
 import { keyIn, percentEncode } from './key-requests.js';
 import { jsonObjectOf } from './problem.js';
 
-export interface Page {
-  readonly keys: readonly Buffer[];
-  /** Where the next page begins, or null if this is the last page. */
-  readonly cursor: string | null;
-}
-
-export class PageCall extends HttpCall<Page> {
+export class PageCall extends HttpCall<Page<Buffer>> {
   readonly #bucket: string;
   readonly #path: string;
 
@@ -40,10 +35,10 @@ export class PageCall extends HttpCall<Page> {
     return { method: 'GET', path: this.#path, headers: {}, body: undefined };
   }
 
-  resultOfAnswer({ body }: HttpAnswer): Page {
+  resultOfAnswer({ body }: HttpAnswer): Page<Buffer> {
     const { keys, cursor } = jsonObjectOf(body) ?? {};
     if (!Array.isArray(keys)) throw unexpectedAnswer('no list of keys');
     if (cursor !== null && typeof cursor !== 'string') throw unexpectedAnswer('no cursor');
-    return { keys: keys.map(keyIn), cursor };
+    return { items: keys.map(keyIn), cursor };
   }
 }

@@ -67,7 +67,7 @@ function positionIn(argument: Buffer): string | undefined {
   return argument.length === 0 ? undefined : argument.toString('latin1');
 }
 
-/** Encodes the changes of an event in the form that `EmbeddedBucket` decodes. */
+/** Encodes the changes of an event in the form that `WorkerTransport` decodes. */
 function answeredChanges({ kind, changes }: WatchEvent, position: Buffer): readonly Answered[] {
   if (kind === 'reset') return [[RESET, NOTHING, null, 0, position]];
   return changes.map(({ type, key, value, version }) => [

@@ -10,6 +10,7 @@ import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
 import { checkBucketName } from '../client/arguments.js';
 import type { Bucket, Bytes, CallOptions } from '../client/bucket.js';
+import { BucketHandle } from '../client/bucket-handle.js';
 import { Channels, type Messaging } from '../client/channels.js';
 import { Computations } from '../client/computations.js';
 import type { BucketCreator, BucketOptions } from '../client/create-bucket.js';
@@ -26,12 +27,12 @@ import {
   readLayout,
   writeLayout,
 } from './cluster-layout.js';
-import { type Caller, EmbeddedBucket } from './embedded-bucket.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { EmbeddedPlaces } from './embedded-places.js';
 import { addressesFrom, freeAddresses } from './ports.js';
 import { configurationOf, type StartNodeOptions } from './start.js';
 import { TemporaryDirectory } from './temporary-directory.js';
+import { type Caller, WorkerTransport } from './worker-transport.js';
 
 const MAX_NODES = 32;
 const DEFAULT_NODES = 3;
@@ -98,7 +99,7 @@ export class EmbeddedCluster implements Messaging, BucketCreator {
       if (node === undefined) return Promise.reject(new QuoinError('CLOSED', 'no node of the cluster runs'));
       return node.call(bucket, command, args, quorum);
     };
-    const bucket = new EmbeddedBucket(checkBucketName(name), caller, this.#computations);
+    const bucket = new BucketHandle(new WorkerTransport(checkBucketName(name), caller), this.#computations);
     return this.#nearCaches.handleOf(bucket, options);
   }
 

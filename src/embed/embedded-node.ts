@@ -17,6 +17,7 @@ import { type Logger, SILENT_LOGGER } from '../base/logger.js';
 import { unexpectedError } from '../base/unexpected-error.js';
 import { checkBucketName } from '../client/arguments.js';
 import type { Bucket, Bytes, CallOptions } from '../client/bucket.js';
+import { BucketHandle } from '../client/bucket-handle.js';
 import { Channels, type Messaging } from '../client/channels.js';
 import { Computations } from '../client/computations.js';
 import { type BucketCreator, type BucketOptions, toPolicyJson } from '../client/create-bucket.js';
@@ -30,7 +31,6 @@ import { RealClock } from '../env/real/clock.js';
 import { freeLockOfDeadThread } from '../env/real/directory-lock.js';
 import type { QuorumChoice } from '../replication/request.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
-import { type Caller, EmbeddedBucket } from './embedded-bucket.js';
 import { EmbeddedPlaces } from './embedded-places.js';
 import {
   type Answered,
@@ -44,6 +44,7 @@ import {
 import type { Failure, FromWorker, NodeAddresses, NodeRequest, ToWorker, WorkerStart } from './protocol.js';
 import { startWorker } from './start-worker.js';
 import type { TemporaryDirectory } from './temporary-directory.js';
+import { type Caller, WorkerTransport } from './worker-transport.js';
 
 /** A node that is told to stop hands leadership over and closes its files, which takes far less time than this. */
 const STOP_TIMEOUT_MS = 30_000;
@@ -203,7 +204,7 @@ export class EmbeddedNode implements Messaging, BucketCreator {
   /** A handle on a bucket. The first call shows whether the bucket exists. Throws WRONG_ARGUMENTS for an invalid name or options. */
   bucket(name = 'default', options?: HandleOptions): Bucket {
     const caller: Caller = (bucket, command, args, quorum) => this.call(bucket, command, args, quorum);
-    const bucket = new EmbeddedBucket(checkBucketName(name), caller, this.#computations);
+    const bucket = new BucketHandle(new WorkerTransport(checkBucketName(name), caller), this.#computations);
     return this.#nearCaches.handleOf(bucket, options);
   }
 

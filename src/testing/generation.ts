@@ -6,13 +6,14 @@
  */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { BucketHandle } from '../client/bucket-handle.js';
 import { Channels } from '../client/channels.js';
 import { Computations } from '../client/computations.js';
 import { type MessageListener, RespClient } from '../client/resp-client.js';
 import { defer } from '../client/timers.js';
-import { type Caller, EmbeddedBucket } from '../embed/embedded-bucket.js';
 import type { EmbeddedNode } from '../embed/embedded-node.js';
 import { AWAIT_TURN, CHANGED, TAKE_PLACE, WATCH } from '../embed/packet.js';
+import { type Caller, WorkerTransport } from '../embed/worker-transport.js';
 import { MovableClock } from './movable-clock.js';
 import type { TestPorts } from './protocol.js';
 import type { TestThread } from './test-thread.js';
@@ -95,9 +96,9 @@ export class Generation {
   }
 
   /** Returns a handle that ends with this generation. */
-  bucket(name: string, nodeId: string | undefined): EmbeddedBucket {
+  bucket(name: string, nodeId: string | undefined): BucketHandle {
     const caller: Caller = (...call) => this.call(nodeId, ...call);
-    return new EmbeddedBucket(name, caller, this.#computations, { clock: this.clock, closing: this.ended });
+    return new BucketHandle(new WorkerTransport(name, caller, this.clock, this.ended), this.#computations);
   }
 
   async advance(durationMs: number): Promise<void> {

@@ -1,15 +1,16 @@
 /** A bucket handle that stays valid through resets. Work that takes several calls ends with the generation in which it began. */
 import type { Bytes, ChangeOptions, Transaction, WriteOptions } from '../client/bucket.js';
+import { BucketHandle } from '../client/bucket-handle.js';
 import type { Changes, WatchOptions } from '../client/changes.js';
 import type { Work } from '../client/locks/lock.js';
 import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../client/locks/options.js';
 import type { Job } from '../client/locks/schedule.js';
 import { onAbort } from '../client/signals.js';
 import type { ApplicationClock } from '../client/timers.js';
-import { EmbeddedBucket } from '../embed/embedded-bucket.js';
+import { WorkerTransport } from '../embed/worker-transport.js';
 import type { Generation } from './generation.js';
 
-export class TestBucket extends EmbeddedBucket {
+export class TestBucket extends BucketHandle {
   readonly #current: () => Generation;
   readonly #nodeId: string | undefined;
 
@@ -19,12 +20,12 @@ export class TestBucket extends EmbeddedBucket {
       monotonicMs: () => current().clock.monotonicMs(),
       startTimer: (delayMs, callback) => current().clock.startTimer(delayMs, callback),
     };
-    super(name, (...call) => current().call(nodeId, ...call), undefined, { clock });
+    super(new WorkerTransport(name, (...call) => current().call(nodeId, ...call), clock));
     this.#current = current;
     this.#nodeId = nodeId;
   }
 
-  get #bound(): EmbeddedBucket {
+  get #bound(): BucketHandle {
     return this.#current().bucket(this.name, this.#nodeId);
   }
 

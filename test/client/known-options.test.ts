@@ -1,7 +1,8 @@
 /** Options with wrong names have no effect, and the process says so: once for each, with the name that was meant. */
 import { afterEach, beforeEach, expect, type MockInstance, test, vi } from 'vitest';
+import { BucketHandle } from '../../src/client/bucket-handle.js';
 import { connect } from '../../src/client/index.js';
-import { EmbeddedBucket } from '../../src/embed/embedded-bucket.js';
+import { WorkerTransport } from '../../src/embed/worker-transport.js';
 
 let warning: MockInstance<typeof process.emitWarning>;
 
@@ -21,7 +22,9 @@ test('connect names what was meant', () => {
 });
 
 test('an option that only other methods have is reported, but a held lock and quorums may go to every call', async () => {
-  const bucket = new EmbeddedBucket('default', () => Promise.reject(new Error('not sent')));
+  const bucket = new BucketHandle(
+    new WorkerTransport('default', () => Promise.reject(new Error('not sent'))),
+  );
   const held = { signal: new AbortController().signal, token: 1 };
   const first = (items: AsyncIterable<unknown>): Promise<unknown> => items[Symbol.asyncIterator]().next();
   await Promise.allSettled([
@@ -52,7 +55,7 @@ test('an option that only other methods have is reported, but a held lock and qu
 });
 
 test('a bucket does so for each of its methods', async () => {
-  const bucket = new EmbeddedBucket('default', () => Promise.resolve(1));
+  const bucket = new BucketHandle(new WorkerTransport('default', () => Promise.resolve(1)));
   const { set, keys } = { set: { ttl: 5000, ttlMs: 1 }, keys: { page: 7, prefix: 'a' } };
   await bucket.set('key', 'value', set);
   await bucket.delete('key', { w: 1 });

@@ -1,9 +1,10 @@
 /** The node's side of the bucket handles, over a fake node. */
 import { beforeEach, describe, expect, test } from 'vitest';
+import { BucketHandle } from '../../src/client/bucket-handle.js';
 import { CallHost } from '../../src/embed/call-host.js';
-import { EmbeddedBucket } from '../../src/embed/embedded-bucket.js';
 import { type Answered, type Call, CallWriter, type Packet, readAnswers } from '../../src/embed/packet.js';
 import type { Failure } from '../../src/embed/protocol.js';
+import { WorkerTransport } from '../../src/embed/worker-transport.js';
 import { PushReply } from '../../src/store/reply.js';
 import { FakeNode } from '../support/fake-node.js';
 
@@ -119,9 +120,9 @@ describe('calls of an application', () => {
 
 describe('a bucket handle', () => {
   /** Handle, packets and host, without the threads. */
-  function bucket(): EmbeddedBucket {
+  function bucket(): BucketHandle {
     let id = 100;
-    return new EmbeddedBucket('default', async (name, command, args) => {
+    const transport = new WorkerTransport('default', async (name, command, args) => {
       const writer = new CallWriter();
       writer.add({ id: ++id, bucket: name, command, args });
       const mine = id;
@@ -131,6 +132,7 @@ describe('a bucket handle', () => {
       if (outcome === undefined) throw new Error('no answer');
       return outcome as Answered;
     });
+    return new BucketHandle(transport);
   }
 
   test('sets, reads, compares and deletes', async () => {
@@ -158,7 +160,7 @@ describe('a bucket handle', () => {
     expect([...texts]).toEqual(['x']);
   });
 
-  test.each<readonly [string, (users: EmbeddedBucket) => Promise<unknown>]>([
+  test.each<readonly [string, (users: BucketHandle) => Promise<unknown>]>([
     ['a key that is no bytes', (users) => users.get({} as never)],
     ['half a millisecond', (users) => users.set('k', 'v', { ttlMs: 0.5 })],
     ['a read of no copy', (users) => users.get('k', { r: 0 })],

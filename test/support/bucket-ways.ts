@@ -9,12 +9,13 @@ import { QuoinError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { openProxy } from '../../src/cli/open-proxy.js';
 import type { Bucket } from '../../src/client/bucket.js';
+import { BucketHandle } from '../../src/client/bucket-handle.js';
 import { type ConnectOptions, connect } from '../../src/client/index.js';
 import { NearCaches } from '../../src/client/near-cache/near-caches.js';
 import type { HandleOptions } from '../../src/client/near-cache/options.js';
 import { CallHost } from '../../src/embed/call-host.js';
-import { type Caller, EmbeddedBucket } from '../../src/embed/embedded-bucket.js';
 import { type Answered, CallWriter, readAnswers } from '../../src/embed/packet.js';
+import { type Caller, WorkerTransport } from '../../src/embed/worker-transport.js';
 import { createFakeCluster, type FakeNode, type FakeStore, setAddresses } from './fake-node.js';
 
 export const WAYS = ['HTTP', 'the Redis protocol', 'a proxy', 'an embedded node'] as const;
@@ -114,7 +115,8 @@ export async function openWay(
     const nearCaches = new NearCaches();
     return {
       nodes,
-      bucket: (name = 'default', handling) => nearCaches.handleOf(new EmbeddedBucket(name, caller), handling),
+      bucket: (name = 'default', handling) =>
+        nearCaches.handleOf(new BucketHandle(new WorkerTransport(name, caller)), handling),
       end: () => undefined,
       close: closeAll,
     };

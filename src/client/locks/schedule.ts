@@ -39,7 +39,8 @@ function warn(error: unknown): void {
 }
 
 export class Schedule implements ScheduledJob {
-  readonly #bucket: Bucket & LockPlaces;
+  readonly #bucket: Bucket;
+  readonly #locks: LockPlaces;
   readonly #key: string;
   readonly #times: Times;
   readonly #job: Job;
@@ -50,12 +51,20 @@ export class Schedule implements ScheduledJob {
   #settledMs: number;
 
   /** Throws WRONG_ARGUMENTS. */
-  constructor(bucket: Bucket & LockPlaces, name: string, times: string, job: Job, options: JobOptions = {}) {
+  constructor(
+    bucket: Bucket,
+    locks: LockPlaces,
+    name: string,
+    times: string,
+    job: Job,
+    options: JobOptions = {},
+  ) {
     OPTIONS.check(options);
     const { runs = 'at-least-once', timeZone = 'UTC', signal } = options;
     if (runs !== 'at-least-once' && runs !== 'at-most-once')
       throw new QuoinError('WRONG_ARGUMENTS', 'runs must be at-least-once or at-most-once');
     this.#bucket = bucket;
+    this.#locks = locks;
     this.#settledMs = this.#nowMs;
     this.#key = `${name}:last`;
     this.#times = new Times(times, timeZone);
@@ -97,13 +106,13 @@ export class Schedule implements ScheduledJob {
   }
 
   async #waitUntil(timeMs: number): Promise<void> {
-    const { startTimer } = this.#bucket.clock;
+    const { startTimer } = this.#locks.clock;
     while (this.#nowMs < timeMs && !this.#signal.aborted)
       await pause(Math.min(timeMs - this.#nowMs, LONGEST_PAUSE_MS), this.#signal, startTimer);
   }
 
   get #nowMs(): number {
-    return this.#bucket.clock.wallMs();
+    return this.#locks.clock.wallMs();
   }
 
   /** Runs the job if its time has come and no other process has done so. Returns the latest time that is settled. */
@@ -118,7 +127,7 @@ export class Schedule implements ScheduledJob {
     }
     if (this.#dueSince(entry.value) === undefined) return timeIn(entry.value, this.#nowMs);
     const { ttlMs } = this.#options;
-    return await withLock(this.#bucket, this.#key, (held) => this.#settleAlone(held), { signal, ttlMs });
+    return await withLock(this.#locks, this.#key, (held) => this.#settleAlone(held), { signal, ttlMs });
   }
 
   async #settleAlone(held: HeldLock): Promise<number> {

@@ -9,7 +9,7 @@ import type { ChangedKeys } from './changed-keys.js';
 import type { NearCache } from './near-cache.js';
 
 /** Waits for changes after a position. Without a position it only returns where to start. Rejects with `QuoinError`. */
-export type AskChangedKeys = (after: string | undefined, waitMs: number) => Promise<ChangedKeys>;
+type AskChangedKeys = (after: string | undefined, waitMs: number) => Promise<ChangedKeys>;
 
 /**
  * The fraction of `maxStalenessMs` that one request waits. The next response must arrive before the cache goes stale, from

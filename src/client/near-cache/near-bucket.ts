@@ -4,28 +4,23 @@ import { checkOptions, stalenessOf } from '../arguments.js';
 import {
   type Bytes,
   type ChangeOptions,
-  type DeleteOptions,
-  type EntriesOptions,
   type Entry,
-  type ExpiryOptions,
   type HasOptions,
-  type KeyedEntry,
   ownBytes,
   type ReadOptions,
-  type ScanOptions,
   type Transaction,
   toBuffer,
   type WriteOptions,
 } from '../bucket.js';
-import { BucketMethods } from '../bucket-methods.js';
+import { BucketHandle } from '../bucket-handle.js';
+import type { KeyCallArguments, KeyCallName, KeyCallResult } from '../bucket-transport.js';
 import type { Changes, WatchOptions } from '../changes.js';
-import type { CollectionCommand, CommandRunner, CommandWords } from '../collections/command.js';
+import type { CollectionCommand } from '../collections/command.js';
 import type { Work } from '../locks/lock.js';
-import type { LockPlace, LockPlaces, PlaceWish } from '../locks/lock-places.js';
 import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../locks/options.js';
 import type { Job } from '../locks/schedule.js';
 import { unlessAborted } from '../signals.js';
-import { runTransaction, type TransactionalBucket, type TransactionStep } from '../transaction.js';
+import { runTransaction, type TransactionStep } from '../transaction.js';
 import type { NearEntry } from './entries.js';
 import type { NearCacheFollower } from './follower.js';
 import type { NearCache } from './near-cache.js';
@@ -43,31 +38,23 @@ function ownValueOf({ value }: NearEntry): Buffer | undefined {
   return value && Buffer.from(value);
 }
 
-export class NearBucket extends BucketMethods {
-  readonly #source: TransactionalBucket & LockPlaces & CommandRunner;
+export class NearBucket extends BucketHandle {
+  /** The same bucket without the cache. */
+  readonly #source: BucketHandle;
   readonly #cache: NearCache;
   readonly #follower: NearCacheFollower;
   readonly #maxStalenessMs: number;
 
-  constructor(
-    source: TransactionalBucket & LockPlaces & CommandRunner,
-    cache: NearCache,
-    follower: NearCacheFollower,
-    maxStalenessMs: number,
-  ) {
-    super(undefined, source.clock);
+  constructor(source: BucketHandle, cache: NearCache, follower: NearCacheFollower, maxStalenessMs: number) {
+    super(source.transport);
     this.#source = source;
     this.#cache = cache;
     this.#follower = follower;
     this.#maxStalenessMs = maxStalenessMs;
   }
 
-  get name(): string {
-    return this.#source.name;
-  }
-
   /** Not `async`, so that a cache hit costs only one Promise. */
-  get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
+  override get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
     const found = this.#find(key, options);
     return found === undefined ? this.#read(key, options) : Promise.resolve(ownValueOf(found));
   }
@@ -87,7 +74,7 @@ export class NearBucket extends BucketMethods {
     return (await this.getEntry(key, options))?.value;
   }
 
-  async getEntry(key: Bytes, options: ReadOptions = {}): Promise<Entry | undefined> {
+  override async getEntry(key: Bytes, options: ReadOptions = {}): Promise<Entry | undefined> {
     checkOptions('get', options);
     const { r, signal } = options;
     // Pass the call on, so that the node rejects `r` and explains why.
@@ -106,38 +93,18 @@ export class NearBucket extends BucketMethods {
     return value && { value: Buffer.from(value), version, expiresAt: expiresAt && new Date(expiresAt) };
   }
 
-  async has(key: Bytes, options?: HasOptions): Promise<boolean> {
+  override async has(key: Bytes, options?: HasOptions): Promise<boolean> {
     const found = this.#find(key, options);
     return found === undefined ? await this.#source.has(key, options) : found.value !== undefined;
   }
 
-  set(key: Bytes, value: Bytes, options?: WriteOptions): Promise<number> {
-    return this.#write(key, () => this.#source.set(key, value, options));
-  }
-
-  delete(key: Bytes, options?: DeleteOptions): Promise<boolean> {
-    return this.#write(key, () => this.#source.delete(key, options));
-  }
-
-  compareAndSet(
+  protected override write<Name extends KeyCallName>(
+    name: Name,
     key: Bytes,
-    expected: number | 'absent',
-    value: Bytes,
-    options?: ExpiryOptions,
-  ): Promise<number | undefined> {
-    return this.#write(key, () => this.#source.compareAndSet(key, expected, value, options));
-  }
-
-  increment(key: Bytes, by?: number, options?: ExpiryOptions): Promise<number> {
-    return this.#write(key, () => this.#source.increment(key, by, options));
-  }
-
-  touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean> {
-    return this.#write(key, () => this.#source.touch(key, ttlMs, options));
-  }
-
-  getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined> {
-    return this.#write(key, () => this.#source.getAndDelete(key, options));
+    args: KeyCallArguments<Name>,
+    signal: AbortSignal | undefined,
+  ): Promise<KeyCallResult<Name>> {
+    return this.#invalidate(key, () => super.write(name, key, args, signal));
   }
 
   override async getOrSet(
@@ -147,10 +114,11 @@ export class NearBucket extends BucketMethods {
   ): Promise<Buffer> {
     const own = ownBytes(key);
     const present = await this.get(own, { signal: options?.signal });
-    return present ?? (await this.#write(own, () => this.#source.getOrSet(own, compute, options)));
+    return present ?? (await this.#invalidate(own, () => this.#source.getOrSet(own, compute, options)));
   }
 
-  async #write<Result>(key: Bytes, work: () => Promise<Result>): Promise<Result> {
+  /** Runs a write, and keeps its key out of the cache until the outcome is known. */
+  async #invalidate<Result>(key: Bytes, work: () => Promise<Result>): Promise<Result> {
     return await this.#cache.write([nameOf(key)], work);
   }
 
@@ -166,30 +134,18 @@ export class NearBucket extends BucketMethods {
     return await runTransaction(bucket, work, options);
   }
 
-  async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
+  override async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
     const written = steps.filter(({ write }) => write !== undefined).map(({ key }) => nameOf(key));
     return await this.#cache.write(written, () => this.#source.commit(steps, options));
   }
 
   /** Collections are not cached, but a write may create a key that the cache knows as absent. */
-  runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
+  override runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
     if (!command.isWrite) return this.#source.runCommand(command, options);
-    return this.#write(command.key, () => this.#source.runCommand(command, options));
+    return this.#invalidate(command.key, () => this.#source.runCommand(command, options));
   }
 
-  awaitTurn(command: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean> {
-    return this.#source.awaitTurn(command, waitMs, signal);
-  }
-
-  scanBytes(options?: ScanOptions): AsyncIterable<Buffer> {
-    return this.#source.scanBytes(options);
-  }
-
-  entries(options?: EntriesOptions): AsyncIterable<KeyedEntry> {
-    return this.#source.entries(options);
-  }
-
-  watch(options?: WatchOptions): Changes {
+  override watch(options?: WatchOptions): Changes {
     return this.#source.watch(options);
   }
 
@@ -204,17 +160,5 @@ export class NearBucket extends BucketMethods {
   /** A job reads its last time from the cluster, because a cached time would let it run twice. */
   override once(name: string, times: string, job: Job, options?: JobOptions): ScheduledJob {
     return this.#source.once(name, times, job, options);
-  }
-
-  get closing(): AbortSignal | undefined {
-    return this.#source.closing;
-  }
-
-  takePlace(name: Buffer, wish: PlaceWish, signal: AbortSignal): Promise<LockPlace> {
-    return this.#source.takePlace(name, wish, signal);
-  }
-
-  leavePlace(name: Buffer, token: number): Promise<void> {
-    return this.#source.leavePlace(name, token);
   }
 }

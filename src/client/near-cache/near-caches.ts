@@ -1,18 +1,11 @@
 /** The near caches of one client or embedded cluster: all handles on a bucket share one. */
 import { QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket.js';
-import type { CommandRunner } from '../collections/command.js';
-import type { LockPlaces } from '../locks/lock-places.js';
-import type { TransactionalBucket } from '../transaction.js';
-import { type AskChangedKeys, NearCacheFollower } from './follower.js';
+import type { BucketHandle } from '../bucket-handle.js';
+import { NearCacheFollower } from './follower.js';
 import { NearBucket } from './near-bucket.js';
 import { NearCache } from './near-cache.js';
 import { type HandleOptions, nearCacheOf } from './options.js';
-
-/** A bucket that can tell which of its keys have changed. */
-export interface FollowedBucket extends TransactionalBucket, LockPlaces, CommandRunner {
-  readonly changedKeys: AskChangedKeys;
-}
 
 interface SharedCache {
   readonly maxStalenessMs: number;
@@ -25,7 +18,7 @@ export class NearCaches {
   readonly #byBucket = new Map<string, SharedCache>();
 
   /** Returns the bucket with a near cache, if the options ask for one. Throws WRONG_ARGUMENTS. */
-  handleOf(bucket: FollowedBucket, options: HandleOptions | undefined): Bucket {
+  handleOf(bucket: BucketHandle, options: HandleOptions | undefined): Bucket {
     const wanted = nearCacheOf(options);
     if (wanted === undefined) return bucket;
     const { maxStalenessMs, maxBytes } = wanted;
@@ -33,7 +26,7 @@ export class NearCaches {
     if (shared === undefined) {
       const cache = new NearCache(maxBytes);
       const follower = new NearCacheFollower(cache, maxStalenessMs, (after, waitMs) =>
-        bucket.changedKeys(after, waitMs),
+        bucket.transport.changedKeys(after, waitMs),
       );
       shared = { maxStalenessMs, maxBytes, cache, follower };
       this.#byBucket.set(bucket.name, shared);

@@ -4,19 +4,20 @@
  */
 import { QuoinError } from '../../../src/base/errors.js';
 import { type Bytes, type Entry, toBuffer, type WriteOptions } from '../../../src/client/bucket.js';
-import { BucketMethods } from '../../../src/client/bucket-methods.js';
+import type {
+  BucketTransport,
+  KeyCallArguments,
+  KeyCallName,
+  KeyCallResult,
+} from '../../../src/client/bucket-transport.js';
 import type { ChangedKeys } from '../../../src/client/near-cache/changed-keys.js';
+import { SYSTEM_CLOCK } from '../../../src/client/timers.js';
 
 /** What a write has done to a key; undefined: removed it. */
 interface Written {
   readonly key: string;
   readonly version: number;
   readonly value: Buffer | undefined;
-}
-
-/** Goes with a write, and is told its version before the writer has the answer. */
-export interface Ticket extends WriteOptions {
-  readonly acknowledged: (version: number) => void;
 }
 
 export function sleep(timeMs: number): Promise<void> {
@@ -27,7 +28,8 @@ function unused(): never {
   throw new Error('not part of this cluster');
 }
 
-export class SlowCluster extends BucketMethods {
+export class SlowCluster implements BucketTransport {
+  readonly clock = SYSTEM_CLOCK;
   readonly name = 'slow';
   /** All writes in their order. Versions count from 1. */
   readonly log: Written[] = [];
@@ -37,9 +39,9 @@ export class SlowCluster extends BucketMethods {
   /** Earlier changes are not known any more. */
   lostBefore = 0;
   readonly #random: () => number;
+  readonly #observers = new WeakMap<AbortSignal, (version: number) => void>();
 
   constructor(random: () => number) {
-    super();
     this.#random = random;
   }
 
@@ -52,7 +54,7 @@ export class SlowCluster extends BucketMethods {
     return this.log.findLast((written) => written.key === key);
   }
 
-  async getEntry(key: Bytes): Promise<Entry | undefined> {
+  async #read(key: Bytes): Promise<Entry | undefined> {
     this.reads++;
     await this.#travel();
     const { value, version = 0 } = this.#lastOf(toBuffer(key).toString()) ?? {};
@@ -60,7 +62,7 @@ export class SlowCluster extends BucketMethods {
     return value && { value, version, expiresAt: undefined };
   }
 
-  async #write(key: Bytes, value: Buffer | undefined, ticket: WriteOptions | undefined): Promise<number> {
+  async #write(key: Bytes, value: Buffer | undefined, signal: AbortSignal | undefined): Promise<number> {
     const apply = (): number => {
       const version = this.log.length + 1;
       this.log.push({ key: toBuffer(key).toString(), version, value });
@@ -75,16 +77,26 @@ export class SlowCluster extends BucketMethods {
     }
     const version = apply();
     await this.#travel();
-    (ticket as Ticket).acknowledged(version);
+    this.#observers.get(signal!)!(version);
     return version;
   }
 
-  set(key: Bytes, value: Bytes, ticket?: WriteOptions): Promise<number> {
-    return this.#write(key, toBuffer(value), ticket);
+  /** Returns the options for a write. `acknowledged` is told its version before the writer has the answer. */
+  observeWrite(acknowledged: (version: number) => void): WriteOptions {
+    const { signal } = new AbortController();
+    this.#observers.set(signal, acknowledged);
+    return { signal };
   }
 
-  async delete(key: Bytes, ticket?: WriteOptions): Promise<boolean> {
-    return (await this.#write(key, undefined, ticket)) > 0;
+  async call<Name extends KeyCallName>(
+    name: Name,
+    key: Bytes,
+    args: KeyCallArguments<Name>,
+    signal?: AbortSignal,
+  ): Promise<KeyCallResult<Name>> {
+    if (name === 'getEntry') return await this.#read(key);
+    if (name === 'delete') return (await this.#write(key, undefined, signal)) > 0;
+    return 'value' in args ? await this.#write(key, toBuffer(args.value), signal) : unused();
   }
 
   async changedKeys(after: string | undefined, waitMs: number): Promise<ChangedKeys> {
@@ -102,21 +114,9 @@ export class SlowCluster extends BucketMethods {
     return { keys, position: String(to), isComplete, isReset: false };
   }
 
-  async get(key: Bytes): Promise<Buffer | undefined> {
-    return (await this.getEntry(key))?.value;
-  }
-
-  async has(key: Bytes): Promise<boolean> {
-    return (await this.getEntry(key)) !== undefined;
-  }
-
-  compareAndSet = unused;
-  increment = unused;
-  touch = unused;
-  getAndDelete = unused;
-  scanBytes = unused;
-  entries = unused;
-  watch = unused;
+  listKeys = unused;
+  listEntries = unused;
+  readChanges = unused;
   commit = unused;
   runCommand = unused;
   awaitTurn = unused;

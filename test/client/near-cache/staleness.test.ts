@@ -2,10 +2,11 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
 import type { Bucket } from '../../../src/client/bucket.js';
+import { BucketHandle } from '../../../src/client/bucket-handle.js';
 import { NearCaches } from '../../../src/client/near-cache/near-caches.js';
 import { effort } from '../../support/effort.js';
 import { seededRandom } from '../../support/seeded-random.js';
-import { SlowCluster, sleep, type Ticket } from './slow-cluster.js';
+import { SlowCluster, sleep } from './slow-cluster.js';
 
 const MAX_STALENESS_MS = 300;
 const KEYS = ['a', 'b', 'c'];
@@ -57,7 +58,8 @@ async function run(seed: number): Promise<{ reader: Reader; cluster: SlowCluster
   const random = seededRandom(seed);
   const pick = <T>(list: readonly T[]): T => list[Math.floor(random() * list.length)]!;
   const cluster = new SlowCluster(random);
-  const bucket = new NearCaches().handleOf(cluster, { nearCache: { maxStalenessMs: MAX_STALENESS_MS } });
+  const uncached = new BucketHandle(cluster);
+  const bucket = new NearCaches().handleOf(uncached, { nearCache: { maxStalenessMs: MAX_STALENESS_MS } });
   const reader = new Reader(cluster, bucket);
   const endMs = performance.now() + RUN_MS;
   const repeat = async (pauseMs: number, work: () => Promise<unknown> | undefined): Promise<void> => {
@@ -68,11 +70,9 @@ async function run(seed: number): Promise<{ reader: Reader; cluster: SlowCluster
   };
   const write = async (writer: Bucket): Promise<void> => {
     const key = pick(KEYS);
-    const ticket: Ticket = {
-      acknowledged: (version) => reader.acknowledged(key, version, writer === bucket),
-    };
+    const options = cluster.observeWrite((version) => reader.acknowledged(key, version, writer === bucket));
     try {
-      await (random() < 0.7 ? writer.set(key, 'value', ticket) : writer.delete(key, ticket));
+      await (random() < 0.7 ? writer.set(key, 'value', options) : writer.delete(key, options));
     } catch (error) {
       if (!(error instanceof QuoinError)) throw error;
     }
@@ -81,7 +81,7 @@ async function run(seed: number): Promise<{ reader: Reader; cluster: SlowCluster
     ...KEYS.map((key) => repeat(10, () => reader.read(key))),
     repeat(10, () => reader.read(pick(KEYS))),
     repeat(400, () => write(bucket)),
-    repeat(400, () => write(cluster)),
+    repeat(400, () => write(uncached)),
     repeat(4000, async () => {
       if (random() < 0.5) cluster.cutUntilMs = performance.now() + random() * 1500;
       else cluster.lostBefore = cluster.log.length;
