@@ -10,7 +10,7 @@ import { bucketSchema, configurationSchema } from '../src/server/configuration/s
 export const SETTINGS_PATH = fileURLToPath(new URL('../src/embed/node-settings.ts', import.meta.url));
 
 const HEADER = `/** Written by \`npm run build:options\` from \`src/server/configuration/schema.ts\`. Do not edit. */
-import type { BucketOptions } from '../client/create-bucket.js';
+import type { BucketOptions } from '../client/bucket/create-bucket.js';
 
 /** The keys of the configuration file, which \`docs/configuration.md\` explains. Durations need a unit (\`10s\`), and sizes may have one (\`64kb\`). */
 `;

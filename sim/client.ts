@@ -219,7 +219,7 @@ export class SimulatedClient {
   }
 }
 
-/** Assigns versions like `src/client/version-clock.ts`, but from virtual time and seeded chance. */
+/** Assigns versions like `src/client/transport/version-clock.ts`, but from virtual time and seeded chance. */
 class ClientVersions {
   readonly #ordinal: number;
   #latest = 0;

@@ -33,11 +33,13 @@ export type {
   ScanOptions,
   Transaction,
   WriteOptions,
-} from './client/bucket.js';
-export type { Change, Changes, WatchOptions } from './client/changes.js';
+} from './client/bucket/bucket.js';
+export type { Change, Changes, WatchOptions } from './client/bucket/changes.js';
+export type { BucketOptions } from './client/bucket/create-bucket.js';
+export type { StandardSchema } from './client/bucket/standard-schema.js';
+export type { ChannelEvent, SubscribeOptions, Subscription } from './client/channels/subscription.js';
 export type * from './client/collections/stream-types.js';
 export type * from './client/collections/types.js';
-export type { BucketOptions } from './client/create-bucket.js';
 export type {
   ElectionOptions,
   HeldLock,
@@ -47,8 +49,6 @@ export type {
   ScheduledJob,
 } from './client/locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './client/near-cache/options.js';
-export type { StandardSchema } from './client/standard-schema.js';
-export type { ChannelEvent, SubscribeOptions, Subscription } from './client/subscription.js';
 export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
 export { EmbeddedNode } from './embed/embedded-node.js';
 export type { NodeAddresses } from './embed/protocol.js';

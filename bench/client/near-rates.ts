@@ -2,7 +2,7 @@
  * Measures the reads per second that one process answers from a near cache: one caller that waits for each answer, on a bucket that another client writes to
  * at the same time. Over the network, and in a process that embeds the cluster.
  */
-import type { Bucket } from '../../src/client/bucket.js';
+import type { Bucket } from '../../src/client/bucket/bucket.js';
 import { connect } from '../../src/client/index.js';
 import { startCluster } from '../../src/index.js';
 import { type Table, thousands } from '../compare/table.js';

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
-import { RespClient } from '../../src/client/resp-client.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
 import { ENGINES } from '../../src/engine/engines.js';
 import { type Table, thousands } from '../compare/table.js';
 import { QUOIN } from '../support/checkout.js';

@@ -9,7 +9,7 @@ import { formatAddress, type HostAndPort } from '../../src/base/address.js';
 import { asError, QuoinError } from '../../src/base/errors.js';
 import { SupervisorClient, type SupervisorReport } from '../../src/cli/supervisor/client.js';
 import { serves } from '../../src/cli/up/probe.js';
-import type { Login } from '../../src/client/login.js';
+import type { Login } from '../../src/client/transport/login.js';
 import { type LoadResult, resultOf, type SecondFigures } from './generator.js';
 import type { Target } from './routes.js';
 import { LoadStatistics } from './statistics.js';

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { formatAddress } from '../../src/base/address.js';
 import { asError, QuoinError } from '../../src/base/errors.js';
-import type { Login } from '../../src/client/login.js';
+import type { Login } from '../../src/client/transport/login.js';
 import { fill, type Progress } from './fill.js';
 import type { LoadResult } from './generator.js';
 import { type ClusterNode, MachineCluster, type MachinesLoad } from './machine-cluster.js';

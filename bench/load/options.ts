@@ -1,7 +1,7 @@
 /** What the load generator is told on the command line. */
 import { parseArgs } from 'node:util';
 import { type HostAndPort, parseAddress } from '../../src/base/address.js';
-import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../src/client/typed-url.js';
+import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../src/client/discovery/url-credentials.js';
 import { parseDurationMs } from '../../src/server/configuration/units.js';
 import { ROUTES, type Route, type Target } from './routes.js';
 import { DISTRIBUTIONS, type Mix, YCSB_VALUE_BYTES, YCSB_WORKLOADS } from './workload.js';

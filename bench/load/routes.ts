@@ -1,7 +1,7 @@
 /** `--route`: which node each client asks, and for which keys, as clients of Redis Cluster know it. */
 import { SLOT_COUNT } from '../../src/base/slots.js';
-import { RespClient } from '../../src/client/resp-client.js';
-import type { RespValue } from '../../src/client/resp-reader.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
+import type { RespValue } from '../../src/client/transport/resp-reader.js';
 
 /** `leaders`: the leader of each group. `members`: every member, which answers reads itself. */
 export const ROUTES = ['leaders', 'members'] as const;

@@ -2,8 +2,8 @@
  * A client that writes numbered keys in several generations, and reports for each answer whether it is stale. It has one
  * connection with a limited number of requests in flight.
  */
-import { RespClient } from '../../src/client/resp-client.js';
-import { RespError, type RespValue } from '../../src/client/resp-reader.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
+import { RespError, type RespValue } from '../../src/client/transport/resp-reader.js';
 import { portOf } from '../support/quoin-cluster.js';
 
 const WINDOW = 256;

@@ -1,5 +1,5 @@
 /** Writes many keys, or many elements of one collection, with as few commands as the type allows. */
-import { RespClient } from '../../src/client/resp-client.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
 
 export const VALUE = 'x'.repeat(64);
 const NUMBER_DIGITS = 12;

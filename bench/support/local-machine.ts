@@ -1,6 +1,6 @@
 /** Clusters of benchmarks: on machines with supervisors, or on this one, where a supervisor is started for them. */
 import { parseAddress } from '../../src/base/address.js';
-import { NOBODY } from '../../src/client/login.js';
+import { NOBODY } from '../../src/client/transport/login.js';
 import { MachineCluster, type Machines, type PlannedNode } from '../load/machine-cluster.js';
 import { QUOIN } from './checkout.js';
 import { freeBasePort, quoinPortOffsets } from './ports.js';

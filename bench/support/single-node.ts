@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { environmentOfNode, NODE_FLAGS } from '../../src/cli/up/node-process.js';
-import { RespClient } from '../../src/client/resp-client.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
 import { QUOIN } from './checkout.js';
 import { type RunningProcess, startProcess } from './processes.js';
 import { waitFor } from './wait.js';

@@ -2,8 +2,8 @@
  * A closed-loop generator of writes that count only when two machines have synced them. redis-benchmark cannot follow each write with
  * a second command.
  */
-import { RespClient } from '../../src/client/resp-client.js';
-import type { RespValue } from '../../src/client/resp-reader.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
+import type { RespValue } from '../../src/client/transport/resp-reader.js';
 
 export const CLIENTS = 50;
 const REPLY_TIMEOUT_MS = 60_000;

@@ -8,8 +8,8 @@ import { abilitiesIn } from '../api/status/abilities.js';
 import type { ClusterStatus, GroupSummary, LogSummary } from '../api/status/summary.js';
 import { are, list } from '../api/status/words.js';
 import { QuoinError } from '../base/errors.js';
-import type { ClusterClient } from '../client/cluster-client.js';
 import { FIRST_BUCKETS, STANDING_BUCKETS } from '../server/configuration/types.js';
+import type { ClusterClient } from './clients/cluster-client.js';
 
 export interface Absence {
   readonly nodes: readonly string[];

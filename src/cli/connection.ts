@@ -11,18 +11,18 @@ import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { asError, QuoinError } from '../base/errors.js';
 import { asList, asObject } from '../base/json-values.js';
-import type { ClusterClient } from '../client/cluster-client.js';
-import type { Commands, CommandsOptions } from '../client/commands.js';
+import { readNodeUrls, type TypedNode } from '../client/discovery/node-urls.js';
 import {
   askSeeds,
   httpAddressesOf,
   type Seed,
   type SeedAnswer,
   type TypedSeed,
-} from '../client/discovery.js';
-import { readNodeUrls, type TypedNode } from '../client/node-urls.js';
-import type { TlsOptions } from '../client/tls.js';
+} from '../client/discovery/seeds.js';
+import type { TlsOptions } from '../client/transport/tls.js';
 import { formatDuration, parseDurationMs } from '../server/configuration/units.js';
+import type { ClusterClient } from './clients/cluster-client.js';
+import type { Commands, CommandsOptions } from './clients/resp-commands.js';
 import { readHttpAddress } from './http-address.js';
 import type { CliIo } from './io.js';
 import type { KeyStore } from './key-store.js';
@@ -176,7 +176,7 @@ async function useCommands<Result>(
   location: CommandsOptions,
   action: (commands: Commands) => Promise<Result>,
 ): Promise<Result> {
-  const { Commands: Opened } = await import('../client/commands.js');
+  const { Commands: Opened } = await import('./clients/resp-commands.js');
   const commands = new Opened(location);
   try {
     await commands.findNodes();
@@ -224,7 +224,7 @@ export async function withCluster<Result>(
       ? typedPlace(http ?? '', targets[0]!, options, io)
       : { addresses: httpAddressesOf(seed), clusterId: seed.clusterId, login: seed.seed };
   const location = { ...place, timeoutMs, searchMs: timeoutMs };
-  const { ClusterClient: Cluster } = await import('../client/cluster-client.js');
+  const { ClusterClient: Cluster } = await import('./clients/cluster-client.js');
   const cluster = await Cluster.open(location).catch((error: unknown) => {
     if (seed === undefined || !(error instanceof QuoinError) || error.code !== 'UNREACHABLE') throw error;
     throw new QuoinError(error.code, error.message, { cause: error, remedy: NEEDS_HTTP });
@@ -263,7 +263,7 @@ export async function withKeyStore<Result>(
   const { clusterId } = seed;
   const addresses = httpAddressesOf(seed);
   const [{ ClusterClient: Cluster }, { keyStoreOver }] = await Promise.all([
-    import('../client/cluster-client.js'),
+    import('./clients/cluster-client.js'),
     import('./key-store.js'),
   ]);
   const overHttp = await Cluster.open({
@@ -279,7 +279,7 @@ export async function withKeyStore<Result>(
     } finally {
       overHttp.close();
     }
-  const { RespBucket } = await import('../client/resp-bucket.js');
+  const { RespBucket } = await import('./clients/resp-bucket.js');
   return await useCommands({ seeds: redisSeeds(seed, targets), clusterId, timeoutMs }, (commands) =>
     action(new RespBucket(commands.in(bucket))),
   );

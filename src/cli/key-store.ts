@@ -1,8 +1,8 @@
 /** The operations that commands on keys need from a bucket, independent of the protocol. */
 import type { PlainReply } from '../base/plain-reply.js';
-import type { EntriesOptions, KeyedEntry } from '../client/bucket.js';
-import type { BucketHandle } from '../client/bucket-handle.js';
-import type { Change, WatchOptions } from '../client/changes.js';
+import type { EntriesOptions, KeyedEntry } from '../client/bucket/bucket.js';
+import type { BucketHandle } from '../client/bucket/bucket-handle.js';
+import type { Change, WatchOptions } from '../client/bucket/changes.js';
 
 /** The condition for writing a key, or undefined for an unconditional write. */
 export type PutCondition = 'absent' | 'present' | undefined;

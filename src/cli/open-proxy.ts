@@ -5,11 +5,11 @@
 
 import { asList, asObject, type JsonObject } from '../base/json-values.js';
 import type { Logger } from '../base/logger.js';
-import { askNode, getOnce } from '../client/ask-node.js';
-import { type Login, NOBODY } from '../client/login.js';
-import { parseNodeUrl } from '../client/node-choice.js';
-import { jsonObjectOf } from '../client/problem.js';
-import { httpScheme } from '../client/tls.js';
+import { parseNodeUrl } from '../client/discovery/node-choice.js';
+import { jsonObjectOf } from '../client/transport/http-errors.js';
+import { type Login, NOBODY } from '../client/transport/login.js';
+import { askNode, getOnce } from '../client/transport/single-request.js';
+import { httpScheme } from '../client/transport/tls.js';
 import type { ClusterView, ProxyNetwork } from '../proxy/heartbeats.js';
 import type { Coordinator, HeartbeatOutcome } from '../proxy/rotation.js';
 import type { RunningProxy } from '../proxy/server.js';

@@ -13,8 +13,8 @@ import { isIP } from 'node:net';
 import { askForBody } from '../api/http/listener.js';
 import { splitAddress } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
-import { createAgent } from '../client/exchange.js';
-import type { TlsOptions } from '../client/tls.js';
+import { createAgent } from '../client/transport/http-exchange.js';
+import type { TlsOptions } from '../client/transport/tls.js';
 import type { CarriedAnswer, Carrier } from '../proxy/server.js';
 
 /** A node that sends nothing for this long is considered gone. */

@@ -2,8 +2,8 @@
 
 import { counted } from '../api/status/progress.js';
 import { asList, asObject } from '../base/json-values.js';
-import type { ClusterClient } from '../client/cluster-client.js';
 import type { ShardDescription } from '../topology/static/shards.js';
+import type { ClusterClient } from './clients/cluster-client.js';
 import type { CliIo } from './io.js';
 import { watchUntilOver } from './watching.js';
 

@@ -12,23 +12,23 @@
  */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { checkBucketName } from './arguments.js';
-import type { Bucket } from './bucket.js';
-import { BucketHandle } from './bucket-handle.js';
-import { Caller, MAX_INFLIGHT } from './caller.js';
-import { ClusterPlaces } from './channel-places.js';
-import { Channels, type Messaging } from './channels.js';
-import { Computations } from './computations.js';
-import { type BucketCreator, requestBucket } from './create-bucket.js';
+import { checkBucketName } from './bucket/arguments.js';
+import type { Bucket } from './bucket/bucket.js';
+import { BucketHandle } from './bucket/bucket-handle.js';
+import { Computations } from './bucket/computations.js';
+import { type BucketCreator, requestBucket } from './bucket/create-bucket.js';
+import { Channels, type Messaging } from './channels/channels.js';
+import { ClusterPlaces } from './channels/connector.js';
+import { isRedisAddress } from './discovery/node-choice.js';
+import { readNodeUrls, type TypedNode } from './discovery/node-urls.js';
 import { KnownOptions } from './known-options.js';
-import { type Login, NOBODY } from './login.js';
 import { NearCaches } from './near-cache/near-caches.js';
 import type { HandleOptions } from './near-cache/options.js';
-import { NetworkTransport } from './network-transport.js';
-import { isRedisAddress } from './node-choice.js';
-import { readNodeUrls, type TypedNode } from './node-urls.js';
 import { builtinModule } from './platform.js';
-import type { TlsOptions } from './tls.js';
+import { Caller, MAX_INFLIGHT } from './transport/caller.js';
+import { type Login, NOBODY } from './transport/login.js';
+import { NetworkTransport } from './transport/network-transport.js';
+import type { TlsOptions } from './transport/tls.js';
 
 /** Longer than a node waits for a leader, so that the node's own error arrives first. */
 const DEFAULT_TIMEOUT_MS = LIMITS.requestTimeoutMs + 5000;

@@ -20,12 +20,14 @@ export type {
   ScanOptions,
   Transaction,
   WriteOptions,
-} from './bucket.js';
-export type { Change, Changes, WatchOptions } from './changes.js';
+} from './bucket/bucket.js';
+export type { Change, Changes, WatchOptions } from './bucket/changes.js';
+export type { BucketOptions } from './bucket/create-bucket.js';
+export type { StandardSchema } from './bucket/standard-schema.js';
+export type { ChannelEvent, SubscribeOptions, Subscription } from './channels/subscription.js';
 export { type Client, type ConnectOptions, connect } from './client.js';
 export type * from './collections/stream-types.js';
 export type * from './collections/types.js';
-export type { BucketOptions } from './create-bucket.js';
 export type {
   ElectionOptions,
   HeldLock,
@@ -35,6 +37,4 @@ export type {
   ScheduledJob,
 } from './locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './near-cache/options.js';
-export type { StandardSchema } from './standard-schema.js';
-export type { ChannelEvent, SubscribeOptions, Subscription } from './subscription.js';
-export type { TlsOptions } from './tls.js';
+export type { TlsOptions } from './transport/tls.js';

@@ -8,17 +8,18 @@ import { REDIS_DATABASES } from '../base/databases.js';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
-import { checkBucketName } from '../client/arguments.js';
-import type { Bucket, Bytes, CallOptions } from '../client/bucket.js';
-import { BucketHandle } from '../client/bucket-handle.js';
-import { Channels, type Messaging } from '../client/channels.js';
-import { Computations } from '../client/computations.js';
-import type { BucketCreator, BucketOptions } from '../client/create-bucket.js';
+import { checkBucketName } from '../client/bucket/arguments.js';
+import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
+import { BucketHandle } from '../client/bucket/bucket-handle.js';
+import { Computations } from '../client/bucket/computations.js';
+import type { BucketCreator, BucketOptions } from '../client/bucket/create-bucket.js';
+import { Channels, type Messaging } from '../client/channels/channels.js';
+import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
-import type { SubscribeOptions, Subscription } from '../client/subscription.js';
 import { nearest } from '../server/configuration/index.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
+import { EmbeddedPlaces } from './channel-connector.js';
 import {
   type ClusterLayout,
   hasFormed,
@@ -28,7 +29,6 @@ import {
   writeLayout,
 } from './cluster-layout.js';
 import { EmbeddedNode } from './embedded-node.js';
-import { EmbeddedPlaces } from './embedded-places.js';
 import { addressesFrom, freeAddresses } from './ports.js';
 import { configurationOf, type StartNodeOptions } from './start.js';
 import { TemporaryDirectory } from './temporary-directory.js';

@@ -15,23 +15,23 @@ import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../base/logger.js';
 import { unexpectedError } from '../base/unexpected-error.js';
-import { checkBucketName } from '../client/arguments.js';
-import type { Bucket, Bytes, CallOptions } from '../client/bucket.js';
-import { BucketHandle } from '../client/bucket-handle.js';
-import { Channels, type Messaging } from '../client/channels.js';
-import { Computations } from '../client/computations.js';
-import { type BucketCreator, type BucketOptions, toPolicyJson } from '../client/create-bucket.js';
+import { checkBucketName } from '../client/bucket/arguments.js';
+import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
+import { BucketHandle } from '../client/bucket/bucket-handle.js';
+import { Computations } from '../client/bucket/computations.js';
+import { type BucketCreator, type BucketOptions, toPolicyJson } from '../client/bucket/create-bucket.js';
+import { Channels, type Messaging } from '../client/channels/channels.js';
+import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import { warn } from '../client/known-options.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import { unlessAborted } from '../client/signals.js';
-import type { SubscribeOptions, Subscription } from '../client/subscription.js';
 import { defer } from '../client/timers.js';
 import { RealClock } from '../env/real/clock.js';
 import { freeLockOfDeadThread } from '../env/real/directory-lock.js';
 import type { QuorumChoice } from '../replication/request.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
-import { EmbeddedPlaces } from './embedded-places.js';
+import { EmbeddedPlaces } from './channel-connector.js';
 import {
   type Answered,
   type AnswerVisitor,

@@ -1,5 +1,5 @@
 /** Written by `npm run build:options` from `src/server/configuration/schema.ts`. Do not edit. */
-import type { BucketOptions } from '../client/create-bucket.js';
+import type { BucketOptions } from '../client/bucket/create-bucket.js';
 
 /** The keys of the configuration file, which `docs/configuration.md` explains. Durations need a unit (`10s`), and sizes may have one (`64kb`). */
 export interface NodeSettings {

@@ -30,7 +30,7 @@ import { createNode } from '../server/create-node.js';
 import type { NodeDependencies } from '../server/life.js';
 import type { Node } from '../server/node.js';
 import { ClientTraffic } from '../server/traffic/client-traffic.js';
-import { checkDoorAddresses } from './door-addresses.js';
+import { checkDoorAddresses } from './listen-addresses.js';
 import type { NodeAddresses } from './protocol.js';
 
 /** First and longest wait between two attempts to start on a full disk. */

@@ -4,7 +4,7 @@
  *   key | expected version, `absent` or nothing | `put TTL`, `put`, `delete` or nothing | value
  */
 import { placesOf } from '../base/key-places.js';
-import type { TransactionStep } from '../client/transaction.js';
+import type { TransactionStep } from '../client/bucket/transaction.js';
 import { quoinDelete } from '../store/commands/quoin-delete.js';
 import { quoinPut } from '../store/commands/quoin-put.js';
 import { ErrorReply } from '../store/reply.js';

@@ -2,8 +2,8 @@
 import { invariant, QuoinError } from '../base/errors.js';
 import { toExpiryDate } from '../base/expiry-date.js';
 import { rangeOf, restOfRange } from '../base/key-range.js';
-import type { EntriesQuestion } from '../client/arguments.js';
-import { type Bytes, type Entry, type KeyedEntry, toBuffer } from '../client/bucket.js';
+import type { EntriesQuestion } from '../client/bucket/arguments.js';
+import { type Bytes, type Entry, type KeyedEntry, toBuffer } from '../client/bucket/bucket.js';
 import type {
   BucketTransport,
   KeyCallArguments,
@@ -11,14 +11,14 @@ import type {
   KeyCallOptions,
   KeyCallResult,
   Page,
-} from '../client/bucket-transport.js';
-import { type Change, type ChangesRead, changeOf } from '../client/changes.js';
+} from '../client/bucket/bucket-transport.js';
+import { type Change, type ChangesRead, changeOf } from '../client/bucket/changes.js';
+import type { TransactionStep } from '../client/bucket/transaction.js';
 import type { CollectionCommand, CommandWords } from '../client/collections/command.js';
-import type { LockPlace, PlaceWish } from '../client/locks/lock-places.js';
+import type { LockPlace, PlaceWish } from '../client/locks/lock-queue.js';
 import type { ChangedKeys } from '../client/near-cache/changed-keys.js';
 import { unlessAborted } from '../client/signals.js';
 import { type ApplicationClock, SYSTEM_CLOCK } from '../client/timers.js';
-import type { TransactionStep } from '../client/transaction.js';
 import type { QuorumChoice } from '../replication/request.js';
 import { rangeAnswerOf, rangeArguments } from '../store/range-query.js';
 import {

@@ -6,11 +6,11 @@
  */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { BucketHandle } from '../client/bucket-handle.js';
-import { Channels } from '../client/channels.js';
-import { Computations } from '../client/computations.js';
-import { type MessageListener, RespClient } from '../client/resp-client.js';
+import { BucketHandle } from '../client/bucket/bucket-handle.js';
+import { Computations } from '../client/bucket/computations.js';
+import { Channels } from '../client/channels/channels.js';
 import { defer } from '../client/timers.js';
+import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
 import type { EmbeddedNode } from '../embed/embedded-node.js';
 import { AWAIT_TURN, CHANGED, TAKE_PLACE, WATCH } from '../embed/packet.js';
 import { type Caller, WorkerTransport } from '../embed/worker-transport.js';

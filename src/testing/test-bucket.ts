@@ -1,7 +1,7 @@
 /** A bucket handle that stays valid through resets. Work that takes several calls ends with the generation in which it began. */
-import type { Bytes, ChangeOptions, Transaction, WriteOptions } from '../client/bucket.js';
-import { BucketHandle } from '../client/bucket-handle.js';
-import type { Changes, WatchOptions } from '../client/changes.js';
+import type { Bytes, ChangeOptions, Transaction, WriteOptions } from '../client/bucket/bucket.js';
+import { BucketHandle } from '../client/bucket/bucket-handle.js';
+import type { Changes, WatchOptions } from '../client/bucket/changes.js';
 import type { Work } from '../client/locks/lock.js';
 import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../client/locks/options.js';
 import type { Job } from '../client/locks/schedule.js';

@@ -5,13 +5,13 @@
  */
 import { QuoinError } from '../base/errors.js';
 import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../base/eventual-version.js';
-import { checkBucketName } from '../client/arguments.js';
-import type { Bucket, Bytes, CallOptions } from '../client/bucket.js';
-import { type BucketOptions, toPolicyJson } from '../client/create-bucket.js';
+import { checkBucketName } from '../client/bucket/arguments.js';
+import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
+import { type BucketOptions, toPolicyJson } from '../client/bucket/create-bucket.js';
+import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import { unlessAborted } from '../client/signals.js';
-import type { SubscribeOptions, Subscription } from '../client/subscription.js';
 import { Generation } from './generation.js';
 import type { TestPorts } from './protocol.js';
 import { TestBucket } from './test-bucket.js';

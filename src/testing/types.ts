@@ -1,8 +1,8 @@
 /** The public types of `quoin/testing`. */
 import type { Logger } from '../base/logger.js';
-import type { Bucket } from '../client/bucket.js';
-import type { Messaging } from '../client/channels.js';
-import type { BucketCreator, BucketOptions } from '../client/create-bucket.js';
+import type { Bucket } from '../client/bucket/bucket.js';
+import type { BucketCreator, BucketOptions } from '../client/bucket/create-bucket.js';
+import type { Messaging } from '../client/channels/channels.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 
 export interface TestStoreOptions {

@@ -1,9 +1,9 @@
 /** `get` and `scan --values --json` print collections. */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { splitAddress } from '../../src/base/address.js';
+import { ClusterClient } from '../../src/cli/clients/cluster-client.js';
 import { run } from '../../src/cli/run.js';
-import { ClusterClient } from '../../src/client/cluster-client.js';
-import { RespClient } from '../../src/client/resp-client.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
 import type { ServedNode } from '../../src/embed/serve.js';
 import { startSingleNode } from '../support/single-node.js';
 import { expectFailure, MemoryIo, quoin } from './memory-io.js';

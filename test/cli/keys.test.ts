@@ -4,7 +4,7 @@ import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
 import { type RunningRespServer, startRespServer } from '../../src/api/resp/server.js';
 import { splitAddress } from '../../src/base/address.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { RespClient } from '../../src/client/resp-client.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
 import { createFakeCluster, FakeNode, setAddresses } from '../support/fake-node.js';
 import { expectFailure, quoin } from './memory-io.js';
 

@@ -1,8 +1,8 @@
 /** Records of a backup on their way into a cluster. */
 import { expect, test } from 'vitest';
 import { RecordWriter } from '../../src/cli/backup/record-writer.js';
-import { Commands } from '../../src/client/commands.js';
-import type { Words } from '../../src/client/redis-transport.js';
+import { Commands } from '../../src/cli/clients/resp-commands.js';
+import type { Words } from '../../src/client/transport/resp-transport.js';
 
 const NOWHERE = { host: '127.0.0.1', port: 1, username: '', password: '' };
 

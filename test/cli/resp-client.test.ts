@@ -2,8 +2,8 @@ import { createServer, type Server, type Socket } from 'node:net';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
-import { RespClient } from '../../src/client/resp-client.js';
-import { RespError, RespReader, type RespValue } from '../../src/client/resp-reader.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
+import { RespError, RespReader, type RespValue } from '../../src/client/transport/resp-reader.js';
 
 /** Feeds the pieces and returns the replies. */
 function read(...pieces: readonly Buffer[]): RespValue[] {

@@ -6,7 +6,7 @@ import type { ClusterStatus, NodeStatus } from '../../src/api/status/summary.js'
 import { verdictOf } from '../../src/api/status/verdict.js';
 import { adviceIn } from '../../src/cli/status/advice.js';
 import { clusterStatus } from '../../src/cli/status/collect.js';
-import { NOBODY } from '../../src/client/login.js';
+import { NOBODY } from '../../src/client/transport/login.js';
 
 const BUCKETS = [
   { name: 'default', replication: 'raft' },

@@ -1,7 +1,7 @@
 /** What a bucket handle offers beyond reads and writes of one key, whichever way leads to the nodes. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import type { Bucket } from '../../src/client/bucket.js';
+import type { Bucket } from '../../src/client/bucket/bucket.js';
 import { type OpenWay, openWay, WAYS } from '../support/bucket-ways.js';
 
 describe.each(WAYS)('a bucket over %s', (way) => {

@@ -2,12 +2,12 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { type ErrorCode, QuoinError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
-import type { Attempt } from '../../src/client/attempts.js';
-import { Call, type Transports } from '../../src/client/call.js';
-import { Caller } from '../../src/client/caller.js';
-import { NoAnswer } from '../../src/client/exchange.js';
-import { NOBODY } from '../../src/client/login.js';
-import { type NodeChoice, parseNodeUrl } from '../../src/client/node-choice.js';
+import { Call, type Transports } from '../../src/client/calls/call.js';
+import { type NodeChoice, parseNodeUrl } from '../../src/client/discovery/node-choice.js';
+import type { Attempt } from '../../src/client/transport/attempts.js';
+import { Caller } from '../../src/client/transport/caller.js';
+import { NoAnswer } from '../../src/client/transport/http-exchange.js';
+import { NOBODY } from '../../src/client/transport/login.js';
 
 const NODES = ['http://127.0.0.1:1', 'http://127.0.0.1:2'].map(parseNodeUrl);
 const callers: Caller[] = [];

@@ -3,8 +3,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { startHttpServer } from '../../src/api/http/index.js';
 import { startRespServer } from '../../src/api/resp/server.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { ChannelSubscription } from '../../src/client/channels/subscription.js';
 import { type Client, type ConnectOptions, connect } from '../../src/client/index.js';
-import { ChannelSubscription } from '../../src/client/subscription.js';
 import { FakeNode, setAddresses } from '../support/fake-node.js';
 import { RespSocket } from '../support/resp-socket.js';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { clusterViewIn } from '../../src/client/cluster-view.js';
-import { parseNodeUrl } from '../../src/client/node-choice.js';
+import { clusterViewIn } from '../../src/client/discovery/cluster-view.js';
+import { parseNodeUrl } from '../../src/client/discovery/node-choice.js';
 
 test('the slots of buckets whose keys live together are known by their names', () => {
   const buckets = [

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { StoreRequest } from '../../src/api/resp/pending.js';
-import type { Bucket, ChangeOptions } from '../../src/client/bucket.js';
+import type { Bucket, ChangeOptions } from '../../src/client/bucket/bucket.js';
 import type { Request } from '../../src/replication/request.js';
 import { type OpenWay, openWay, WAYS } from '../support/bucket-ways.js';
 import { MachineStore } from '../support/machine-store.js';

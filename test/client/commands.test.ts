@@ -1,8 +1,8 @@
 import { createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
-import { Commands } from '../../src/client/commands.js';
-import type { Seed } from '../../src/client/discovery.js';
-import { RespReader } from '../../src/client/resp-reader.js';
+import { Commands } from '../../src/cli/clients/resp-commands.js';
+import type { Seed } from '../../src/client/discovery/seeds.js';
+import { RespReader } from '../../src/client/transport/resp-reader.js';
 
 const CLOSE = Symbol('close');
 /** What a server answers to a command; undefined: nothing. */

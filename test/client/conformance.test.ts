@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { slotOf } from '../../src/base/slots.js';
-import type { Bucket, EntriesOptions } from '../../src/client/bucket.js';
+import type { Bucket, EntriesOptions } from '../../src/client/bucket/bucket.js';
 import type { Request } from '../../src/replication/request.js';
 import { type OpenWay, openWay, WAYS } from '../support/bucket-ways.js';
 

@@ -1,6 +1,6 @@
 /** Options with wrong names have no effect, and the process says so: once for each, with the name that was meant. */
 import { afterEach, beforeEach, expect, type MockInstance, test, vi } from 'vitest';
-import { BucketHandle } from '../../src/client/bucket-handle.js';
+import { BucketHandle } from '../../src/client/bucket/bucket-handle.js';
 import { connect } from '../../src/client/index.js';
 import { WorkerTransport } from '../../src/embed/worker-transport.js';
 

@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import type { Bucket } from '../../src/client/index.js';
+import { Times } from '../../src/client/locks/cron-times.js';
 import type { HeldLock } from '../../src/client/locks/options.js';
-import { Times } from '../../src/client/locks/times.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
 
 const WAIT_MS = 20_000;

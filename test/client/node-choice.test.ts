@@ -1,7 +1,7 @@
 /** Which node is asked next, and what an address may look like. */
 import { describe, expect, test } from 'vitest';
-import { loginIn } from '../../src/client/login.js';
-import { type NodeAddress, NodeChoice, parseNodeUrl } from '../../src/client/node-choice.js';
+import { type NodeAddress, NodeChoice, parseNodeUrl } from '../../src/client/discovery/node-choice.js';
+import { loginIn } from '../../src/client/transport/login.js';
 
 const A = parseNodeUrl('http://127.0.0.1:1');
 const B = parseNodeUrl('http://127.0.0.1:2');

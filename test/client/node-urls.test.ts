@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
 import { type RunningRespServer, startRespServer } from '../../src/api/resp/server.js';
+import { readNodeUrls } from '../../src/client/discovery/node-urls.js';
 import { type Client, connect } from '../../src/client/index.js';
-import { readNodeUrls } from '../../src/client/node-urls.js';
 import { quoin } from '../cli/memory-io.js';
 import { FakeNode, setAddresses } from '../support/fake-node.js';
 

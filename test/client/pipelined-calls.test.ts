@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { StoreRequest } from '../../src/api/resp/pending.js';
 import type { QuoinError } from '../../src/base/errors.js';
-import type { Bucket } from '../../src/client/bucket.js';
+import type { Bucket } from '../../src/client/bucket/bucket.js';
 import type { ConnectOptions } from '../../src/client/index.js';
 import type { Request } from '../../src/replication/request.js';
 import { ErrorReply } from '../../src/store/reply.js';

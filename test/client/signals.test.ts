@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import type { Bucket, JsonBucket } from '../../src/client/bucket.js';
+import type { Bucket, JsonBucket } from '../../src/client/bucket/bucket.js';
 import type { ConsumerGroup, StreamHandle } from '../../src/client/collections/stream-types.js';
 import type {
   HashHandle,

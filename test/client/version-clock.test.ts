@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { VersionClock } from '../../src/client/version-clock.js';
+import { VersionClock } from '../../src/client/transport/version-clock.js';
 import { versionMs } from '../../src/protocol/time/hybrid-clock.js';
 
 const TIME_MS = 1_800_000_000_000;

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
-import { WriteSessions, type WriteStamp } from '../../src/client/write-sessions.js';
+import { WriteSessions, type WriteStamp } from '../../src/client/transport/write-sessions.js';
 
 interface Sent {
   readonly session: string;

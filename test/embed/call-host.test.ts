@@ -1,6 +1,6 @@
 /** The node's side of the bucket handles, over a fake node. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { BucketHandle } from '../../src/client/bucket-handle.js';
+import { BucketHandle } from '../../src/client/bucket/bucket-handle.js';
 import { CallHost } from '../../src/embed/call-host.js';
 import { type Answered, type Call, CallWriter, type Packet, readAnswers } from '../../src/embed/packet.js';
 import type { Failure } from '../../src/embed/protocol.js';

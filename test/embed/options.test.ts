@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, expectTypeOf, test } from 'vitest';
 import { renderSettings, SETTINGS_PATH } from '../../scripts/option-types.js';
-import type { BucketOptions } from '../../src/client/create-bucket.js';
+import type { BucketOptions } from '../../src/client/bucket/create-bucket.js';
 import { startCluster } from '../../src/embed/cluster.js';
 import { readLayout, writeLayout } from '../../src/embed/cluster-layout.js';
 import { addressesFrom, freeAddresses } from '../../src/embed/ports.js';

@@ -5,7 +5,7 @@ import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { installPackages, PACKAGES_FOLDER } from '../../bench/support/redis-packages.js';
 import { splitAddress } from '../../src/base/address.js';
-import { RespClient } from '../../src/client/resp-client.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
 import { launchBrowser } from '../support/browser.js';
 import { Fleet, PATIENCE_MS } from '../support/fleet.js';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { RespClient } from '../../src/client/resp-client.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
 import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
 
 describe('roles', () => {

@@ -10,7 +10,7 @@ import { QUOIN } from '../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { SupervisorClient } from '../../src/cli/supervisor/client.js';
-import { NOBODY } from '../../src/client/login.js';
+import { NOBODY } from '../../src/client/transport/login.js';
 import { TestAuthority } from '../support/certificates.js';
 import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
 import { Hosts } from '../support/hosts.js';

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { waitFor } from '../../bench/support/wait.js';
-import type { Change } from '../../src/client/changes.js';
+import type { Change } from '../../src/client/bucket/changes.js';
 import { type Client, connect } from '../../src/client/index.js';
 import { Fleet, PATIENCE_MS } from '../support/fleet.js';
 

@@ -1,6 +1,6 @@
 /** Every instance of an application may create the buckets that it needs. */
 import { expect, expectTypeOf, test } from 'vitest';
-import type { BucketOptions } from '../../src/client/create-bucket.js';
+import type { BucketOptions } from '../../src/client/bucket/create-bucket.js';
 import type { BucketEngine } from '../../src/engine/engines.js';
 import { parseWantedBucket } from '../../src/server/configuration/index.js';
 import { ensureBucket } from '../../src/server/ensure-bucket.js';

@@ -8,8 +8,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { QuoinError } from '../../base/errors.js';
-import type { Commands } from '../../client/commands.js';
-import type { Words } from '../../client/redis-transport.js';
+import type { Words } from '../../client/transport/resp-transport.js';
 import { findCountedRange, isCounted } from '../../store/collections/element-count.js';
 import {
   type CollectionId,
@@ -22,6 +21,7 @@ import { memberIn } from '../../store/collections/members.js';
 import { ORDER, toOrderName } from '../../store/collections/sorted-set.js';
 import { type CollectionHead, type PiecesHead, storedHead } from '../../store/collections/stored-value.js';
 import { offsetOfPiece } from '../../store/pieces/pieced-string.js';
+import type { Commands } from '../clients/resp-commands.js';
 import type { RecordWriter } from './record-writer.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import type { RecordGroup } from './staging.js';

@@ -2,7 +2,7 @@
  * Restores an inline collection with one RESTORE. The cluster then chooses the form, so a cluster at level 1 accepts it too, and one at
  * level 2 keeps the order of the fields.
  */
-import type { Words } from '../../client/redis-transport.js';
+import type { Words } from '../../client/transport/resp-transport.js';
 import { ELEMENTS } from '../../store/collections/element-count.js';
 import { InlineRecords } from '../../store/collections/inline-records.js';
 import { memberIn } from '../../store/collections/members.js';

@@ -4,8 +4,9 @@
  * The commands of one `write` share a pipeline. Different writes of a batch take effect in any order, and may be repeated, so a write
  * that depends on another one must follow a call of `finish`.
  */
-import type { Commands } from '../../client/commands.js';
-import type { Words } from '../../client/redis-transport.js';
+
+import type { Words } from '../../client/transport/resp-transport.js';
+import type { Commands } from '../clients/resp-commands.js';
 
 /** Small enough that a slow cluster can write a whole batch within the timeout of one call. */
 const BATCH_COMMANDS = 4096;

@@ -1,11 +1,11 @@
 /** Writes the records of one backup into prepared buckets: plain strings and inline collections as they are read, everything else from `staging.ts`. */
 import { LIMITS } from '../../base/limits.js';
 import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
-import type { Commands } from '../../client/commands.js';
-import type { Words } from '../../client/redis-transport.js';
+import type { Words } from '../../client/transport/resp-transport.js';
 import { shownKey } from '../../engine/damage.js';
 import { headIn, piecesIn, stringIn } from '../../store/collections/stored-value.js';
 import { replicationOf } from '../../store/replication/index.js';
+import type { Commands } from '../clients/resp-commands.js';
 import { CollectionWriter, hasExpired, joinChunks } from './collections.js';
 import { toRestoreCommand } from './inline-collections.js';
 import { RecordWriter } from './record-writer.js';

@@ -5,10 +5,10 @@
 import { stat } from 'node:fs/promises';
 import { isNumberedDatabase } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
-import type { ClusterClient } from '../../client/cluster-client.js';
-import type { Commands } from '../../client/commands.js';
 import type { BackupHead, BackupMoment, BackupRecord } from '../../server/backup/format.js';
 import type { BucketDescription } from '../../store/types.js';
+import type { ClusterClient } from '../clients/cluster-client.js';
+import type { Commands } from '../clients/resp-commands.js';
 import type { CliIo } from '../io.js';
 import { Amounts, keysText } from './amounts.js';
 import { findMoment } from './archive.js';

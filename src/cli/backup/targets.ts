@@ -8,10 +8,10 @@ import { QuoinError } from '../../base/errors.js';
 import { asList, asObject, type JsonObject } from '../../base/json-values.js';
 import { elementsIdOf, slotPrefix } from '../../base/key-places.js';
 import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
-import type { ClusterClient } from '../../client/cluster-client.js';
-import type { Commands } from '../../client/commands.js';
 import { type CollectionId, collectionPrefix, leftOverKey } from '../../store/collections/element-keys.js';
 import type { BucketDescription } from '../../store/types.js';
+import type { ClusterClient } from '../clients/cluster-client.js';
+import type { Commands } from '../clients/resp-commands.js';
 import { describeChangedNumber, type NamedBucket, planDatabases } from './databases.js';
 import { findPolicyDifferences, toNewBucket } from './policies.js';
 

@@ -1,7 +1,7 @@
 /** `quoin export TARGET`: copies the keys of a running cluster to an RDB file, or to Redis or Valkey. */
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
-import { withoutLogin } from '../../client/typed-url.js';
+import { withoutLogin } from '../../client/discovery/url-credentials.js';
 import { keysText } from '../backup/amounts.js';
 import { type NodeOptions, withConnection } from '../connection.js';
 import { chooseBuckets, exportToFile, exportToServer } from '../export/export.js';

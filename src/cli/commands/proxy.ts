@@ -2,8 +2,8 @@
 import type { Command } from 'commander';
 import { formatAddress, parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
-import { askNode } from '../../client/ask-node.js';
-import type { Login } from '../../client/login.js';
+import type { Login } from '../../client/transport/login.js';
+import { askNode } from '../../client/transport/single-request.js';
 import { tlsFilesOf } from '../connection.js';
 import { failureLine } from '../failure.js';
 import { readHttpAddress } from '../http-address.js';

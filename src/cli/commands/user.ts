@@ -7,9 +7,9 @@ import { LOCAL_ADMINISTRATOR, noNodeIn, readLocalAccess } from '../../api/access
 import { digestOf, storePassword } from '../../api/access/passwords.js';
 import { splitAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
-import { Commands } from '../../client/commands.js';
-import type { Seed } from '../../client/discovery.js';
-import type { RespValue } from '../../client/resp-reader.js';
+import type { Seed } from '../../client/discovery/seeds.js';
+import type { RespValue } from '../../client/transport/resp-reader.js';
+import { Commands } from '../clients/resp-commands.js';
 import { type NodeOptions, tlsFilesOf, withCommands, withConnection } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine, readStdin } from '../io.js';
 import { passwordIn } from '../password-file.js';

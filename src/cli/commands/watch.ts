@@ -1,6 +1,6 @@
 /** `quoin watch [PREFIX]` */
 import type { Command } from 'commander';
-import type { Change } from '../../client/changes.js';
+import type { Change } from '../../client/bucket/changes.js';
 import { type ConnectionOptions, integerOption, withBucket, withKeyStore } from '../connection.js';
 import type { CliContext } from '../io.js';
 import { jsonValue, type KeyOptions, keyLine, keyOf, withKeys } from '../keys.js';

@@ -1,7 +1,7 @@
 /** Copies buckets to an RDB file or to a running Redis, with SCAN and DUMP. Each key is copied as it is when it is read. */
 import { REDIS_DATABASES } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
-import { RespError } from '../../client/resp-reader.js';
+import { RespError } from '../../client/transport/resp-reader.js';
 import { encodeDump } from '../../store/dump/dump.js';
 import { RDB_TYPE } from '../../store/dump/value-codec.js';
 import { Amounts, keysText } from '../backup/amounts.js';

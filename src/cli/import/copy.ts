@@ -1,7 +1,7 @@
 /** An import that copies the source once. It replaces keys of the same name, and removes others only with `--replace`. */
 import { existsSync, statSync } from 'node:fs';
 import { QuoinError } from '../../base/errors.js';
-import { withoutLogin } from '../../client/typed-url.js';
+import { withoutLogin } from '../../client/discovery/url-credentials.js';
 import { keysText, sizeText } from '../backup/amounts.js';
 import { bytesOf } from '../backup/reading.js';
 import type { CliIo } from '../io.js';

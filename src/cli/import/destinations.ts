@@ -2,7 +2,7 @@
 import { isNumberedDatabase } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { RespError } from '../../client/resp-reader.js';
+import { RespError } from '../../client/transport/resp-reader.js';
 import { listNames } from '../../store/dump/value-codec.js';
 import { listChunks, type RdbKey } from '../rdb/values.js';
 import type { Connection } from '../redis/connection.js';

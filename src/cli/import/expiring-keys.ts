@@ -7,8 +7,9 @@
  * that has
  * ever had a TTL is preceded by a probe of that TTL, and the key is copied again if it was missing or about to expire.
  */
-import type { Words } from '../../client/redis-transport.js';
-import type { RespValue } from '../../client/resp-reader.js';
+
+import type { RespValue } from '../../client/transport/resp-reader.js';
+import type { Words } from '../../client/transport/resp-transport.js';
 import { isWord } from '../../store/arguments.js';
 import type { DumpedValue } from '../../store/dump/value-codec.js';
 import type { RdbKey } from '../rdb/values.js';

@@ -5,8 +5,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../base/errors.js';
-import type { Seed } from '../../client/discovery.js';
-import { RespError } from '../../client/resp-reader.js';
+import type { Seed } from '../../client/discovery/seeds.js';
+import { RespError } from '../../client/transport/resp-reader.js';
 import { EMPTY } from '../../store/arguments.js';
 import { Connections, isTransient } from '../redis/connection.js';
 import { parsePosition } from '../redis/key-reader.js';

@@ -4,7 +4,7 @@
  * Invariant: the acknowledged offset covers only writes that Quoin has, so WAIT on the source waits for Quoin.
  */
 import { QuoinError } from '../../base/errors.js';
-import type { Words } from '../../client/redis-transport.js';
+import type { Words } from '../../client/transport/resp-transport.js';
 import { isWord } from '../../store/arguments.js';
 import { asArray, type Connection, isTransient } from '../redis/connection.js';
 import { KeyReader, parsePosition, type ReplicationPosition } from '../redis/key-reader.js';

@@ -5,8 +5,8 @@
  * keys are marked as stale, and their values are copied from the source. So a failover neither loses nor repeats an increment.
  */
 import { LIMITS } from '../../base/limits.js';
-import type { Words } from '../../client/redis-transport.js';
-import { RespError, type RespValue } from '../../client/resp-reader.js';
+import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
+import type { Words } from '../../client/transport/resp-transport.js';
 import { isWord } from '../../store/arguments.js';
 import { keyCount, keyIndex, shapeOf } from '../../store/command-keys.js';
 import { commandByName } from '../../store/registry.js';

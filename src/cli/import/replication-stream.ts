@@ -1,6 +1,6 @@
 /** Parses a master's replication stream into commands. The commands of a transaction are returned together, once its EXEC has arrived. */
 import { QuoinError } from '../../base/errors.js';
-import { RespReader, type RespValue } from '../../client/resp-reader.js';
+import { RespReader, type RespValue } from '../../client/transport/resp-reader.js';
 
 export interface ReplicatedCommand {
   readonly database: number;

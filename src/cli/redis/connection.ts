@@ -5,11 +5,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
-import type { Seed } from '../../client/discovery.js';
-import type { Words } from '../../client/redis-transport.js';
-import { RespClient } from '../../client/resp-client.js';
-import { failureOf } from '../../client/resp-failure.js';
-import { RespError, type RespValue } from '../../client/resp-reader.js';
+import type { Seed } from '../../client/discovery/seeds.js';
+import { RespClient } from '../../client/transport/resp-client.js';
+import { failureOf } from '../../client/transport/resp-errors.js';
+import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
+import type { Words } from '../../client/transport/resp-transport.js';
 
 export interface RetryPolicy {
   /** The timeout for a connection attempt, and for each reply. */

@@ -2,8 +2,8 @@
 import { DecodeError } from '../../base/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { slotOf } from '../../base/slots.js';
-import type { Words } from '../../client/redis-transport.js';
-import { RespError, type RespValue } from '../../client/resp-reader.js';
+import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
+import type { Words } from '../../client/transport/resp-transport.js';
 import { type RdbKey, readDumpValue } from '../rdb/values.js';
 import { asArray, type Connection, findInfoField } from './connection.js';
 import { FullSyncNeeded } from './replication-link.js';

@@ -4,8 +4,8 @@
  * Invariant: a pipeline has the same result when it is sent again after any of its commands have run, so it is retried after a failover.
  */
 import { QuoinError } from '../../base/errors.js';
-import type { Words } from '../../client/redis-transport.js';
-import { RespError } from '../../client/resp-reader.js';
+import { RespError } from '../../client/transport/resp-reader.js';
+import type { Words } from '../../client/transport/resp-transport.js';
 import { scoreText } from '../../store/collections/scores.js';
 import { idText } from '../../store/collections/stream-id.js';
 import { encodeDump } from '../../store/dump/dump.js';

@@ -3,10 +3,10 @@ import type { Command } from 'commander';
 import { formatAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import { SLOT_COUNT, slotOf } from '../../base/slots.js';
-import type { Seed } from '../../client/discovery.js';
-import { loginIn } from '../../client/login.js';
-import { RespError, type RespValue } from '../../client/resp-reader.js';
-import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../client/typed-url.js';
+import type { Seed } from '../../client/discovery/seeds.js';
+import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../client/discovery/url-credentials.js';
+import { loginIn } from '../../client/transport/login.js';
+import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
 import { findSeeds, type NodeOptions, tlsFilesOf } from '../connection.js';
 import type { CliIo } from '../io.js';
 import {

@@ -4,8 +4,8 @@
  */
 import { type ClusterStatus, statusFrom } from '../../api/status/summary.js';
 import { asList, asObject } from '../../base/json-values.js';
-import { askNode } from '../../client/ask-node.js';
-import type { ClusterClient } from '../../client/cluster-client.js';
+import { askNode } from '../../client/transport/single-request.js';
+import type { ClusterClient } from '../clients/cluster-client.js';
 
 /** How long a node may take to answer. A node that another node has a link to gets more time, because it is probably just busy. */
 const NODE_TIMEOUT_MS = 2000;

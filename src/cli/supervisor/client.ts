@@ -12,8 +12,8 @@ import {
 import { serviceDefinition } from '../../api/grpc/schema.js';
 import { isLoopbackHost, splitAddress } from '../../base/address.js';
 import { ERRORS, type ErrorCode, QuoinError } from '../../base/errors.js';
-import { type Login, loginHeaders } from '../../client/login.js';
-import type { TlsOptions } from '../../client/tls.js';
+import { type Login, loginHeaders } from '../../client/transport/login.js';
+import type { TlsOptions } from '../../client/transport/tls.js';
 import type { LoadReport } from './load-process.js';
 import type { Supervisor } from './supervisor.js';
 

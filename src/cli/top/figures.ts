@@ -4,7 +4,7 @@ import type { Overview } from '../../api/status/overview.js';
 import { joinRates, type Rates } from '../../api/status/rate-series.js';
 import { QuoinError } from '../../base/errors.js';
 import type { JsonObject } from '../../base/json-values.js';
-import type { ClusterClient } from '../../client/cluster-client.js';
+import type { ClusterClient } from '../clients/cluster-client.js';
 
 /** Ignores NOT_PERMITTED, so that a user who may not read the rates still sees the rest. */
 function unlessForbidden(error: unknown): undefined {

@@ -1,8 +1,8 @@
 /** Points a command that takes `--dir` at the local cluster of that directory, instead of at the default ports. */
 import { splitAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
-import type { ClusterClient } from '../../client/cluster-client.js';
-import { readNodeUrls } from '../../client/node-urls.js';
+import { readNodeUrls } from '../../client/discovery/node-urls.js';
+import type { ClusterClient } from '../clients/cluster-client.js';
 import { type NodeOptions, withCluster } from '../connection.js';
 import { type CliIo, shortPath } from '../io.js';
 import { type LocalLayout, layoutIn } from './layout.js';

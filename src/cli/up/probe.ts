@@ -1,11 +1,11 @@
 /** Asks a node of a local cluster for its readiness. */
 import { readFileSync } from 'node:fs';
 import type { JsonObject } from '../../base/json-values.js';
-import { getOnce } from '../../client/ask-node.js';
-import { NOBODY } from '../../client/login.js';
-import { parseNodeUrl } from '../../client/node-choice.js';
-import { jsonObjectOf } from '../../client/problem.js';
-import { httpScheme } from '../../client/tls.js';
+import { parseNodeUrl } from '../../client/discovery/node-choice.js';
+import { jsonObjectOf } from '../../client/transport/http-errors.js';
+import { NOBODY } from '../../client/transport/login.js';
+import { getOnce } from '../../client/transport/single-request.js';
+import { httpScheme } from '../../client/transport/tls.js';
 import type { NodeLayout } from './layout.js';
 
 type Probed = Pick<NodeLayout, 'http' | 'ca'>;

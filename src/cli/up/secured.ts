@@ -12,7 +12,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { digestOf, storePassword } from '../../api/access/passwords.js';
 import { SILENT_LOGGER } from '../../base/logger.js';
-import type { Login } from '../../client/login.js';
+import type { Login } from '../../client/transport/login.js';
 import { Authority, writeSecret } from '../../security/authority.js';
 import { shellWord } from '../io.js';
 import type { ProxyCertificate } from '../open-proxy.js';

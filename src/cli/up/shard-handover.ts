@@ -5,10 +5,10 @@
 import { readFileSync } from 'node:fs';
 import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../../api/access/local-login.js';
 import { asList, asObject } from '../../base/json-values.js';
-import { Caller } from '../../client/caller.js';
-import { JsonCall } from '../../client/json-call.js';
-import { parseNodeUrl } from '../../client/node-choice.js';
-import { httpScheme } from '../../client/tls.js';
+import { JsonCall } from '../../client/calls/json-call.js';
+import { parseNodeUrl } from '../../client/discovery/node-choice.js';
+import { Caller } from '../../client/transport/caller.js';
+import { httpScheme } from '../../client/transport/tls.js';
 import type { NodeLayout } from './layout.js';
 
 /** Longer than a node waits for a new primary. */

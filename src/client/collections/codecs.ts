@@ -1,8 +1,8 @@
 /** How the values of a typed handle become bytes, and back. */
 import type { PlainReply } from '../../base/plain-reply.js';
-import { type Bytes, ownBytes } from '../bucket.js';
-import { jsonOf, valueInJson } from '../json-text.js';
-import type { StandardSchema } from '../standard-schema.js';
+import { type Bytes, ownBytes } from '../bucket/bucket.js';
+import { jsonOf, valueInJson } from '../bucket/json-text.js';
+import type { StandardSchema } from '../bucket/standard-schema.js';
 import { bytesIn, textIn } from './command.js';
 
 /** `encode` captures the value before it returns, so the caller may modify it afterwards. */

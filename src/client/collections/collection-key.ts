@@ -1,11 +1,11 @@
 /** The key of a collection in its bucket: typed handles run their commands through it. */
 import type { PlainReply } from '../../base/plain-reply.js';
-import { checkPageSize, tokenOf } from '../arguments.js';
-import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { checkPageSize, tokenOf } from '../bucket/arguments.js';
+import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket/bucket.js';
 import { bytesIn, type CollectionCommand, type CommandRunner, integerIn, itemsIn } from './command.js';
+import { checkOptions, waitOf } from './command-arguments.js';
 import type { PageOptions, TakeOptions } from './types.js';
 import { NEVER, pauseAfter } from './waiting.js';
-import { checkOptions, waitOf } from './words.js';
 
 /** A command argument: bytes that are no longer modified, or text. A value that a schema is still validating is a Promise. */
 export type Word = Buffer | string | Promise<Buffer>;

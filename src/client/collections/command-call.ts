@@ -1,13 +1,13 @@
 /** A command of a typed handle over the network: `QUOIN.CALL` over the Redis protocol, `POST /v1/commands/{bucket}` over HTTP. */
 import { type PlainReply, replyToJson } from '../../base/plain-reply.js';
-import type { HttpAnswer, HttpRequest } from '../exchange.js';
-import { type BucketWords, KeyCall, TOKEN } from '../key-call.js';
-import { keyIn, queryOf } from '../key-requests.js';
-import { errorIn, jsonObjectOf } from '../problem.js';
-import type { RequestWriter } from '../request-writer.js';
-import { failureOf } from '../resp-failure.js';
-import { RespError, type RespValue } from '../resp-reader.js';
-import { STAMP_WORDS, type WriteStamp } from '../write-sessions.js';
+import { keyIn, queryOf } from '../calls/http-encoding.js';
+import { type BucketWords, KeyCall, TOKEN } from '../calls/key-call.js';
+import { errorIn, jsonObjectOf } from '../transport/http-errors.js';
+import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
+import { failureOf } from '../transport/resp-errors.js';
+import { RespError, type RespValue } from '../transport/resp-reader.js';
+import type { RequestWriter } from '../transport/resp-writer.js';
+import { STAMP_WORDS, type WriteStamp } from '../transport/write-sessions.js';
 import type { CollectionCommand, CommandWords } from './command.js';
 
 /** The overhead counted per argument, so that a command with very many empty arguments also counts as large. */

@@ -3,8 +3,8 @@
  * knowing about the handles.
  */
 import type { PlainReply } from '../../base/plain-reply.js';
-import type { Bucket, ChangeOptions } from '../bucket.js';
-import { unexpectedAnswer } from '../call.js';
+import type { Bucket, ChangeOptions } from '../bucket/bucket.js';
+import { unexpectedAnswer } from '../calls/call.js';
 import type { ApplicationClock } from '../timers.js';
 
 export interface CommandWords {

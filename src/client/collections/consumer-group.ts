@@ -1,11 +1,12 @@
 /** A consumer group of a stream. Its methods are described in `stream-types.ts`. */
 import { QuoinError } from '../../base/errors.js';
 import type { PlainReply } from '../../base/plain-reply.js';
-import { checkLimit } from '../arguments.js';
-import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { checkLimit } from '../bucket/arguments.js';
+import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket/bucket.js';
 import type { Codec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { integerIn, itemsIn, textIn } from './command.js';
+import { arrayOf, FIRST_ID, idWord, integerWord } from './command-arguments.js';
 import { entryIn } from './fields.js';
 import type {
   ClaimOptions,
@@ -14,7 +15,6 @@ import type {
   GroupReadOptions,
   StreamEntry,
 } from './stream-types.js';
-import { arrayOf, FIRST_ID, idWord, integerWord } from './words.js';
 
 const XGROUP = { name: 'XGROUP', isWrite: true } as const;
 /** Redis's message for this error, which has no error code of its own. */

@@ -1,11 +1,11 @@
 /** Fields with values, as hashes and the entries of streams have them. */
 import type { PlainReply } from '../../base/plain-reply.js';
-import { type Bytes, ownBytes } from '../bucket.js';
+import { type Bytes, ownBytes } from '../bucket/bucket.js';
 import type { Codec } from './codecs.js';
 import type { Word } from './collection-key.js';
 import { itemsIn, pairsIn, textIn } from './command.js';
+import { pairsOf } from './command-arguments.js';
 import type { StreamEntry } from './stream-types.js';
-import { pairsOf } from './words.js';
 
 type Pairs<Input> = Iterable<readonly [field: Bytes, value: Input]>;
 export type Fields<Input> = Readonly<Record<string, Input>> | Pairs<Input>;

@@ -1,14 +1,14 @@
 /** A hash of a bucket. Its methods are described in `types.ts`. */
-import { incrementOf, ttlOf } from '../arguments.js';
-import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { incrementOf, ttlOf } from '../bucket/arguments.js';
+import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket/bucket.js';
+import type { StandardSchema } from '../bucket/standard-schema.js';
 import { untilAborted } from '../signals.js';
-import type { StandardSchema } from '../standard-schema.js';
 import { BYTES, type Codec, JsonCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { integerIn, itemsIn, pairsIn, textIn } from './command.js';
+import { arrayOf } from './command-arguments.js';
 import { type Fields, fieldWords, objectIn } from './fields.js';
 import type { HashHandle, PageOptions } from './types.js';
-import { arrayOf } from './words.js';
 
 /** The reply of HPEXPIRE and HPERSIST for a missing field. */
 const NO_FIELD = -2;

@@ -1,13 +1,13 @@
 /** A list of a bucket. Its methods are described in `types.ts`. */
-import { checkPageSize } from '../arguments.js';
-import type { Bytes, CallOptions, ChangeOptions } from '../bucket.js';
+import { checkPageSize } from '../bucket/arguments.js';
+import type { Bytes, CallOptions, ChangeOptions } from '../bucket/bucket.js';
+import type { StandardSchema } from '../bucket/standard-schema.js';
 import { untilAborted } from '../signals.js';
-import type { StandardSchema } from '../standard-schema.js';
 import { BYTES, type Codec, decodeAll, JsonCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { integerIn, itemsIn } from './command.js';
+import { arrayOf, checkOptions, integerWord, sliceWords } from './command-arguments.js';
 import type { ListHandle, PageOptions, TakeOptions } from './types.js';
-import { arrayOf, checkOptions, integerWord, sliceWords } from './words.js';
 
 export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   readonly #key: CollectionKey;

@@ -1,11 +1,11 @@
 /** A set of a bucket. Its methods are described in `types.ts`. */
-import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket/bucket.js';
 import { untilAborted } from '../signals.js';
 import { BYTES, type PlainCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { integerIn, itemsIn } from './command.js';
+import { arrayOf } from './command-arguments.js';
 import type { PageOptions, SetHandle } from './types.js';
-import { arrayOf } from './words.js';
 
 export class BucketSet<Value> implements SetHandle<Value, Bytes> {
   readonly #key: CollectionKey;

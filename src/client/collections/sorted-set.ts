@@ -1,10 +1,11 @@
 /** A sorted set of a bucket. Its methods are described in `types.ts`. */
 import { QuoinError } from '../../base/errors.js';
-import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket/bucket.js';
 import { BYTES, type PlainCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { floatIn, integerIn } from './command.js';
-import { ScoreWalk, scoredIn, scoreWords } from './score-walk.js';
+import { arrayOf, floatWord, pairsOf, sliceWords } from './command-arguments.js';
+import { ScoreWalk, scoredIn, scoreWords } from './score-iterator.js';
 import type {
   OrderOptions,
   RangeOptions,
@@ -13,7 +14,6 @@ import type {
   SortedSetHandle,
   TakeOptions,
 } from './types.js';
-import { arrayOf, floatWord, pairsOf, sliceWords } from './words.js';
 
 export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   readonly #key: CollectionKey;

@@ -1,6 +1,6 @@
 /** The application's types for streams. `types.ts` describes what all collection handles share. */
-import type { Bytes, CallOptions, ChangeOptions } from '../inputs.js';
-import type { StandardSchema } from '../standard-schema.js';
+import type { Bytes, CallOptions, ChangeOptions } from '../bucket/inputs.js';
+import type { StandardSchema } from '../bucket/standard-schema.js';
 import type { CollectionHandle, PageOptions, RangeOptions, TakeOptions } from './types.js';
 
 export interface StreamEntry<Value = string> {

@@ -1,13 +1,14 @@
 /** A stream of a bucket. Its methods are described in `stream-types.ts`. */
 import { QuoinError } from '../../base/errors.js';
 import type { PlainReply } from '../../base/plain-reply.js';
-import { checkLimit, checkPageSize } from '../arguments.js';
-import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket.js';
+import { checkLimit, checkPageSize } from '../bucket/arguments.js';
+import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket/bucket.js';
+import type { StandardSchema } from '../bucket/standard-schema.js';
 import { untilAborted } from '../signals.js';
-import type { StandardSchema } from '../standard-schema.js';
 import { BYTES, type Codec, JsonCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { integerIn, itemsIn, textIn } from './command.js';
+import { arrayOf, checkOptions, FIRST_ID, idWord, integerWord } from './command-arguments.js';
 import { BucketConsumerGroup } from './consumer-group.js';
 import { entryIn, type Fields, fieldWords } from './fields.js';
 import type {
@@ -21,7 +22,6 @@ import type {
 } from './stream-types.js';
 import type { RangeOptions } from './types.js';
 import { pauseAfter } from './waiting.js';
-import { arrayOf, checkOptions, FIRST_ID, idWord, integerWord } from './words.js';
 
 export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   readonly #key: CollectionKey;

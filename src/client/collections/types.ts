@@ -6,8 +6,8 @@
  * `Value` is the type that is read, `Input` the type that is written. Both are text, unless the handle comes from `bytes()` or
  * `json()`.
  */
-import type { Bytes, CallOptions, ChangeOptions } from '../inputs.js';
-import type { StandardSchema } from '../standard-schema.js';
+import type { Bytes, CallOptions, ChangeOptions } from '../bucket/inputs.js';
+import type { StandardSchema } from '../bucket/standard-schema.js';
 
 export interface PageOptions extends CallOptions {
   /** Elements fetched at a time, from 1 to 10000. Default: 1000. */

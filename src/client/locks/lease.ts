@@ -9,7 +9,7 @@
  */
 import { asError, QuoinError } from '../../base/errors.js';
 import { onAbort, pause } from '../signals.js';
-import type { LockPlaces } from './lock-places.js';
+import type { LockPlaces } from './lock-queue.js';
 
 /** The fraction of a lease during which the lock counts as held. The rest is a safety margin. */
 export const USED_SHARE = 0.8;

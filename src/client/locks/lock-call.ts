@@ -1,9 +1,9 @@
 /** Requests that join, renew or leave the wait queue of a lock (`docs/http.md`). */
-import { HttpCall, unexpectedAnswer } from '../call.js';
-import type { HttpAnswer, HttpRequest } from '../exchange.js';
-import { percentEncode, queryOf } from '../key-requests.js';
-import { jsonObjectOf } from '../problem.js';
-import type { LockPlace, PlaceWish } from './lock-places.js';
+import { HttpCall, unexpectedAnswer } from '../calls/call.js';
+import { percentEncode, queryOf } from '../calls/http-encoding.js';
+import { jsonObjectOf } from '../transport/http-errors.js';
+import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
+import type { LockPlace, PlaceWish } from './lock-queue.js';
 
 /** Each attempt gets this fraction of the lease, so that several nodes can be tried before it expires. */
 const ATTEMPTS_PER_LEASE = 5;

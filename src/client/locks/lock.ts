@@ -1,9 +1,9 @@
 /** Implements `Bucket.lock` and `Bucket.elect`: waits for a lock, and runs work while holding it. */
 import { QuoinError } from '../../base/errors.js';
-import { type Bytes, ownBytes } from '../bucket.js';
+import { type Bytes, ownBytes } from '../bucket/bucket.js';
 import { onAbort, pause, unlessAborted } from '../signals.js';
 import { Lease, mayPass, USED_SHARE } from './lease.js';
-import type { LockPlace, LockPlaces } from './lock-places.js';
+import type { LockPlace, LockPlaces } from './lock-queue.js';
 import {
   type ElectionOptions,
   type HeldLock,

@@ -5,9 +5,9 @@
  * Invariant: this process closes the connection only when it holds no locks, or has told the node that they do not depend on it.
  * The connection is therefore never closed because responses are late.
  */
-import type { ChannelPlaces } from '../channel-places.js';
-import type { RespClient } from '../resp-client.js';
+import type { ChannelPlaces } from '../channels/connector.js';
 import { pause } from '../signals.js';
+import type { RespClient } from '../transport/resp-client.js';
 
 /** The delay between connection attempts while all nodes are unreachable or reject them. */
 const PAUSE_MS = 200;

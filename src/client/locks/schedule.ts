@@ -7,14 +7,14 @@
  * up for by a single run.
  */
 import { asError, QuoinError } from '../../base/errors.js';
-import type { Bucket } from '../bucket.js';
+import type { Bucket } from '../bucket/bucket.js';
 import { KnownOptions } from '../known-options.js';
 import { linkSignals, pause } from '../signals.js';
+import { Times } from './cron-times.js';
 import { mayPass } from './lease.js';
 import { withLock } from './lock.js';
-import type { LockPlaces } from './lock-places.js';
+import type { LockPlaces } from './lock-queue.js';
 import type { HeldLock, JobOptions, JobRun, ScheduledJob } from './options.js';
-import { Times } from './times.js';
 
 /** The longest sleep between checks of the wall clock, which may be adjusted while the job waits. */
 const LONGEST_PAUSE_MS = 30_000;

@@ -1,8 +1,8 @@
 /** The request for the keys that have changed, and its response (`src/api/changed-keys.ts`). */
-import { HttpCall, unexpectedAnswer } from '../call.js';
-import type { HttpAnswer, HttpRequest } from '../exchange.js';
-import { keyIn, queryOf } from '../key-requests.js';
-import { jsonObjectOf } from '../problem.js';
+import { HttpCall, unexpectedAnswer } from '../calls/call.js';
+import { keyIn, queryOf } from '../calls/http-encoding.js';
+import { jsonObjectOf } from '../transport/http-errors.js';
+import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
 
 export interface ChangedKey {
   readonly key: Buffer;

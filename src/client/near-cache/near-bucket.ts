@@ -1,6 +1,6 @@
 /** A bucket whose reads are answered from memory while the cluster says that nothing has changed. */
 import type { PlainReply } from '../../base/plain-reply.js';
-import { checkOptions, stalenessOf } from '../arguments.js';
+import { checkOptions, stalenessOf } from '../bucket/arguments.js';
 import {
   type Bytes,
   type ChangeOptions,
@@ -11,16 +11,16 @@ import {
   type Transaction,
   toBuffer,
   type WriteOptions,
-} from '../bucket.js';
-import { BucketHandle } from '../bucket-handle.js';
-import type { KeyCallArguments, KeyCallName, KeyCallResult } from '../bucket-transport.js';
-import type { Changes, WatchOptions } from '../changes.js';
+} from '../bucket/bucket.js';
+import { BucketHandle } from '../bucket/bucket-handle.js';
+import type { KeyCallArguments, KeyCallName, KeyCallResult } from '../bucket/bucket-transport.js';
+import type { Changes, WatchOptions } from '../bucket/changes.js';
+import { runTransaction, type TransactionStep } from '../bucket/transaction.js';
 import type { CollectionCommand } from '../collections/command.js';
 import type { Work } from '../locks/lock.js';
 import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../locks/options.js';
 import type { Job } from '../locks/schedule.js';
 import { unlessAborted } from '../signals.js';
-import { runTransaction, type TransactionStep } from '../transaction.js';
 import type { NearEntry } from './entries.js';
 import type { NearCacheFollower } from './follower.js';
 import type { NearCache } from './near-cache.js';

@@ -14,7 +14,7 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Entry } from '../bucket.js';
+import type { Entry } from '../bucket/bucket.js';
 import type { ChangedKeys } from './changed-keys.js';
 import { NearEntries, type NearEntry } from './entries.js';
 

@@ -1,7 +1,7 @@
 /** The near caches of one client or embedded cluster: all handles on a bucket share one. */
 import { QuoinError } from '../../base/errors.js';
-import type { Bucket } from '../bucket.js';
-import type { BucketHandle } from '../bucket-handle.js';
+import type { Bucket } from '../bucket/bucket.js';
+import type { BucketHandle } from '../bucket/bucket-handle.js';
 import { NearCacheFollower } from './follower.js';
 import { NearBucket } from './near-bucket.js';
 import { NearCache } from './near-cache.js';

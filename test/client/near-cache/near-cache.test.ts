@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Entry } from '../../../src/client/bucket.js';
+import type { Entry } from '../../../src/client/bucket/bucket.js';
 import { NearCache } from '../../../src/client/near-cache/near-cache.js';
 
 const UP_TO_DATE = { keys: [], position: '1', isComplete: true, isReset: false };

@@ -3,13 +3,13 @@
  * not any more; writes can fail, and happen long after the client has given them up.
  */
 import { QuoinError } from '../../../src/base/errors.js';
-import { type Bytes, type Entry, toBuffer, type WriteOptions } from '../../../src/client/bucket.js';
+import { type Bytes, type Entry, toBuffer, type WriteOptions } from '../../../src/client/bucket/bucket.js';
 import type {
   BucketTransport,
   KeyCallArguments,
   KeyCallName,
   KeyCallResult,
-} from '../../../src/client/bucket-transport.js';
+} from '../../../src/client/bucket/bucket-transport.js';
 import type { ChangedKeys } from '../../../src/client/near-cache/changed-keys.js';
 import { SYSTEM_CLOCK } from '../../../src/client/timers.js';
 

@@ -1,8 +1,8 @@
 /** What a reader with a near cache can see, while requests and news of changes take any time, get lost, and come in any order. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
-import type { Bucket } from '../../../src/client/bucket.js';
-import { BucketHandle } from '../../../src/client/bucket-handle.js';
+import type { Bucket } from '../../../src/client/bucket/bucket.js';
+import { BucketHandle } from '../../../src/client/bucket/bucket-handle.js';
 import { NearCaches } from '../../../src/client/near-cache/near-caches.js';
 import { effort } from '../../support/effort.js';
 import { seededRandom } from '../../support/seeded-random.js';

@@ -1,7 +1,7 @@
 /** What a near cache promises, whichever way leads to the nodes. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import type { Bucket } from '../../../src/client/bucket.js';
+import type { Bucket } from '../../../src/client/bucket/bucket.js';
 import { type OpenWay, openWay, WAYS } from '../../support/bucket-ways.js';
 
 const PATIENCE_MS = 20_000;

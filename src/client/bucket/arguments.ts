@@ -1,0 +1,191 @@
+/**
+ * Validates the arguments of bucket methods before anything is sent, identically for an embedded node and over the network. Each
+ * check throws WRONG_ARGUMENTS.
+ */
+import { QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { KnownOptions } from '../known-options.js';
+import {
+  type Bytes,
+  type ChangeOptions,
+  type EntriesOptions,
+  type ExpiryOptions,
+  type ReadOptions,
+  type ScanOptions,
+  toBuffer,
+  type WriteOptions,
+} from './bucket.js';
+import type { WatchOptions } from './changes.js';
+
+/** The options of all methods together. */
+const BUCKET_OPTIONS = new KnownOptions<ReadOptions & WriteOptions & EntriesOptions & WatchOptions>(
+  'a bucket',
+  {
+    r: true,
+    w: true,
+    ttlMs: true,
+    maxStalenessMs: true,
+    prefix: true,
+    pageSize: true,
+    signal: true,
+    from: true,
+    to: true,
+    reverse: true,
+    limit: true,
+    keysOnly: true,
+    after: true,
+    token: true,
+  },
+);
+
+/** An application may pass a held lock, `{ signal, token }`, to every call, and one `{ r, w }` to every call on a key. */
+const OF_CALL = ['signal', 'token'];
+const OF_KEY = [...OF_CALL, 'r', 'w'];
+const OF_RANGE = [...OF_CALL, 'prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'];
+const METHOD_OPTIONS = {
+  get: [...OF_KEY, 'maxStalenessMs'],
+  has: OF_KEY,
+  set: [...OF_KEY, 'ttlMs'],
+  delete: OF_KEY,
+  increment: [...OF_KEY, 'ttlMs'],
+  touch: OF_KEY,
+  getAndDelete: OF_KEY,
+  getOrSet: [...OF_KEY, 'ttlMs'],
+  transaction: OF_KEY,
+  'tx.set': ['ttlMs'],
+  scan: [...OF_CALL, 'prefix', 'pageSize'],
+  entries: [...OF_RANGE, 'keysOnly'],
+  'json().entries': OF_RANGE,
+  watch: [...OF_CALL, 'prefix', 'after'],
+} satisfies Record<string, readonly string[]>;
+
+/** Warns of options that the method ignores. Never throws. */
+export function checkOptions(method: keyof typeof METHOD_OPTIONS, options: object | undefined): void {
+  if (options !== undefined) BUCKET_OPTIONS.checkFor(method, METHOD_OPTIONS[method], options);
+}
+
+const BUCKET_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
+export const DEFAULT_PAGE_SIZE = 1000;
+/** The longest TTL that every transport can carry: 15 digits of milliseconds, about 31 thousand years. */
+const MAX_TTL_MS = 1e15 - 1;
+
+export function checkBucketName(name: string): string {
+  if (typeof name === 'string' && BUCKET_NAME.test(name) && name.length <= LIMITS.maxBucketNameBytes)
+    return name;
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    `a bucket name has letters, digits, '.', '_' and '-', at most ${LIMITS.maxBucketNameBytes} of them, and starts with a letter or digit`,
+  );
+}
+
+const POSITION = /^[\w-]+$/;
+
+export function watchOf(options: WatchOptions): {
+  readonly prefix: Buffer;
+  readonly after: string | undefined;
+} {
+  checkOptions('watch', options);
+  const { prefix = '', after } = options;
+  if (after === undefined || (typeof after === 'string' && POSITION.test(after)))
+    return { prefix: toBuffer(prefix), after };
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    "after must be the position of a change, or '0' for the present state",
+  );
+}
+
+/** Returns the TTL in milliseconds, or undefined for the bucket's default. */
+export function ttlOf(options: ExpiryOptions | undefined): number | undefined {
+  const ttlMs = options?.ttlMs;
+  if (ttlMs === undefined || (Number.isInteger(ttlMs) && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) return ttlMs;
+  throw new QuoinError('WRONG_ARGUMENTS', 'ttlMs must be a whole number of milliseconds, 0 for none');
+}
+
+/** Returns the fencing token of a lock, or undefined if the call has none. */
+export function tokenOf(options: ChangeOptions | undefined): number | undefined {
+  const token = options?.token;
+  if (token === undefined || (Number.isSafeInteger(token) && token > 0)) return token;
+  throw new QuoinError('WRONG_ARGUMENTS', 'token must be the number that a lock has given out');
+}
+
+/** Validates the amount that `increment` adds. */
+export function incrementOf(by: number): number {
+  if (Number.isSafeInteger(by)) return by;
+  throw new QuoinError('WRONG_ARGUMENTS', 'an increment must be a whole number, below 2^53');
+}
+
+/** Returns the quorum size for one call, or undefined for the bucket's default. The node checks it against the bucket's n. */
+export function replicasOf(
+  name: 'r' | 'w',
+  options: (ReadOptions & WriteOptions) | undefined,
+): number | undefined {
+  const replicas = options?.[name];
+  if (replicas === undefined || (Number.isSafeInteger(replicas) && replicas >= 1)) return replicas;
+  throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a whole number from 1 to the bucket's n`);
+}
+
+/** Returns the maximum staleness of a read, in milliseconds. */
+export function stalenessOf({ maxStalenessMs }: ReadOptions = {}): number | undefined {
+  if (maxStalenessMs === undefined || (Number.isSafeInteger(maxStalenessMs) && maxStalenessMs >= 0))
+    return maxStalenessMs;
+  throw new QuoinError('WRONG_ARGUMENTS', 'maxStalenessMs must be a whole number of milliseconds');
+}
+
+/** The version that a compare-and-set expects. */
+export function expectedOf(expected: number | 'absent'): number | 'absent' {
+  if (expected === 'absent' || (Number.isSafeInteger(expected) && expected > 0)) return expected;
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    "expected must be a version that an earlier call returned, or 'absent'",
+  );
+}
+
+export function pageSizeOf(options: ScanOptions): number {
+  checkOptions('scan', options);
+  return checkPageSize(options.pageSize);
+}
+
+export function checkPageSize(pageSize = DEFAULT_PAGE_SIZE): number {
+  if (Number.isInteger(pageSize) && pageSize >= 1 && pageSize <= LIMITS.maxListedKeys) return pageSize;
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    `pageSize must be a whole number from 1 to ${LIMITS.maxListedKeys}`,
+  );
+}
+
+/** Returns the maximum number of results; infinity if there is no limit. */
+export function checkLimit(limit: number | undefined): number {
+  if (limit === undefined) return Number.POSITIVE_INFINITY;
+  if (Number.isSafeInteger(limit) && limit >= 1) return limit;
+  throw new QuoinError('WRONG_ARGUMENTS', 'limit must be a whole number from 1 on');
+}
+
+/**
+ * `EntriesOptions` with defaults applied. The bytes are copies, because the caller may modify its buffers before the last page is
+ * read.
+ */
+export interface EntriesQuestion {
+  readonly from: Buffer;
+  readonly to: Buffer;
+  readonly prefix: Buffer;
+  readonly isReverse: boolean;
+  readonly limit: number;
+  readonly keysOnly: boolean;
+  readonly pageSize: number;
+}
+
+export function entriesQuestionOf(options: EntriesOptions = {}): EntriesQuestion {
+  checkOptions('entries', options);
+  const pageSize = checkPageSize(options.pageSize);
+  const { from = '', to = '', prefix = '', reverse = false, limit, keysOnly = false } = options;
+  const copyOf = (bytes: Bytes): Buffer => Buffer.from(toBuffer(bytes));
+  return {
+    from: copyOf(from),
+    to: copyOf(to),
+    prefix: copyOf(prefix),
+    isReverse: reverse,
+    limit: checkLimit(limit),
+    keysOnly,
+    pageSize,
+  };
+}

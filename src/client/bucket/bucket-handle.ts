@@ -1,0 +1,322 @@
+/**
+ * The one implementation of `Bucket`. It validates arguments, pages through results and builds the larger methods from the calls
+ * of a `BucketTransport`, so a bucket behaves the same over the network and over an embedded node.
+ */
+import { QuoinError } from '../../base/errors.js';
+import type { PlainReply } from '../../base/plain-reply.js';
+import { TEXT } from '../collections/codecs.js';
+import { CollectionKey } from '../collections/collection-key.js';
+import type { CollectionCommand, CommandRunner, CommandWords } from '../collections/command.js';
+import { BucketHash } from '../collections/hash.js';
+import { BucketList } from '../collections/list.js';
+import { BucketSet } from '../collections/set.js';
+import { BucketSortedSet } from '../collections/sorted-set.js';
+import { BucketStream } from '../collections/stream.js';
+import type { StreamHandle } from '../collections/stream-types.js';
+import type { HashHandle, ListHandle, SetHandle, SortedSetHandle } from '../collections/types.js';
+import { elect, type Work, withLock } from '../locks/lock.js';
+import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../locks/options.js';
+import { type Job, Schedule } from '../locks/schedule.js';
+import { untilAborted } from '../signals.js';
+import type { ApplicationClock } from '../timers.js';
+import {
+  checkOptions,
+  entriesQuestionOf,
+  expectedOf,
+  incrementOf,
+  pageSizeOf,
+  replicasOf,
+  stalenessOf,
+  tokenOf,
+  ttlOf,
+  watchOf,
+} from './arguments.js';
+import {
+  type Bytes,
+  type ChangeOptions,
+  type DeleteOptions,
+  type EntriesOptions,
+  type Entry,
+  type ExpiryOptions,
+  type HasOptions,
+  type JsonBucket,
+  type KeyedEntry,
+  ownBytes,
+  type ReadOptions,
+  type ScanOptions,
+  type Transaction,
+  type WriteOptions,
+} from './bucket.js';
+import type {
+  BucketTransport,
+  KeyCallArguments,
+  KeyCallName,
+  KeyCallOptions,
+  KeyCallResult,
+} from './bucket-transport.js';
+import { ChangeIterator, type Changes, type WatchOptions } from './changes.js';
+import { Computations } from './computations.js';
+import { CheckedBucket } from './json-bucket.js';
+import type { StandardSchema } from './standard-schema.js';
+import { runTransaction, type TransactionalBucket, type TransactionStep } from './transaction.js';
+
+/** Calls that one `getMany` or `setMany` has in flight: enough to keep a connection busy. */
+const MANY_AT_ONCE = 1000;
+
+/** Rejects with the first failure, after all calls in flight have settled. */
+async function forEach<Item, Result>(
+  items: readonly Item[],
+  work: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  const failures: unknown[] = [];
+  let next = 0;
+  const runner = async (): Promise<void> => {
+    while (next < items.length && failures.length === 0) {
+      const index = next++;
+      try {
+        results[index] = await work(items[index]!);
+      } catch (error) {
+        failures.push(error);
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: Math.min(items.length, MANY_AT_ONCE) }, runner));
+  if (failures.length > 0) throw failures[0];
+  return results;
+}
+
+function parseReadOptions(options: ReadOptions | undefined): KeyCallOptions {
+  checkOptions('get', options);
+  return { r: replicasOf('r', options), maxStalenessMs: stalenessOf(options) };
+}
+
+/** Resolves to undefined if the write fails with CONDITION_FAILED. */
+async function unlessConditionFails<Result>(write: Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await write;
+  } catch (error) {
+    if (error instanceof QuoinError && error.code === 'CONDITION_FAILED') return undefined;
+    throw error;
+  }
+}
+
+export class BucketHandle implements TransactionalBucket, CommandRunner {
+  readonly name: string;
+  readonly transport: BucketTransport;
+  /** The `getOrSet` computations running in this process, shared by all handles of one client. */
+  readonly #computations: Computations;
+
+  constructor(transport: BucketTransport, computations = new Computations()) {
+    this.name = transport.name;
+    this.transport = transport;
+    this.#computations = computations;
+  }
+
+  get clock(): ApplicationClock {
+    return this.transport.clock;
+  }
+
+  async get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
+    return await this.transport.call('get', key, parseReadOptions(options), options?.signal);
+  }
+
+  async getEntry(key: Bytes, options?: ReadOptions): Promise<Entry | undefined> {
+    return await this.transport.call('getEntry', key, parseReadOptions(options), options?.signal);
+  }
+
+  async has(key: Bytes, options?: HasOptions): Promise<boolean> {
+    checkOptions('has', options);
+    return await this.transport.call('has', key, { r: replicasOf('r', options) }, options?.signal);
+  }
+
+  async set(key: Bytes, value: Bytes, options?: WriteOptions): Promise<number> {
+    checkOptions('set', options);
+    const args = { value, ttlMs: ttlOf(options), w: replicasOf('w', options), token: tokenOf(options) };
+    return await this.write('set', key, args, options?.signal);
+  }
+
+  async delete(key: Bytes, options?: DeleteOptions): Promise<boolean> {
+    checkOptions('delete', options);
+    const args = { w: replicasOf('w', options), token: tokenOf(options) };
+    return await this.write('delete', key, args, options?.signal);
+  }
+
+  async increment(key: Bytes, by = 1, options?: ExpiryOptions): Promise<number> {
+    checkOptions('increment', options);
+    const args = { by: incrementOf(by), ttlMs: ttlOf(options), token: tokenOf(options) };
+    return await this.write('increment', key, args, options?.signal);
+  }
+
+  async touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean> {
+    checkOptions('touch', options);
+    const args = { ttlMs: ttlOf({ ttlMs }), token: tokenOf(options) };
+    const isChanged = await this.write('touch', key, args, options?.signal);
+    // Removing the TTL reports no change for a key that has none, so check whether the key exists.
+    return isChanged || (ttlMs === 0 && (await this.has(key, options)));
+  }
+
+  async getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined> {
+    checkOptions('getAndDelete', options);
+    return await this.write('getAndDelete', key, { token: tokenOf(options) }, options?.signal);
+  }
+
+  async compareAndSet(
+    key: Bytes,
+    expected: number | 'absent',
+    value: Bytes,
+    options?: ExpiryOptions,
+  ): Promise<number | undefined> {
+    checkOptions('set', options);
+    return await this.#setIf(expectedOf(expected), key, value, options);
+  }
+
+  /** Writes only when the key exists. Returns the new version, or undefined when it does not. */
+  async replace(key: Bytes, value: Bytes, options?: ExpiryOptions): Promise<number | undefined> {
+    return await this.#setIf('present', key, value, options);
+  }
+
+  #setIf(
+    expected: number | 'absent' | 'present',
+    key: Bytes,
+    value: Bytes,
+    options: ExpiryOptions | undefined,
+  ): Promise<number | undefined> {
+    // The node rejects options that are not valid for a conditional write.
+    const args = {
+      value,
+      ttlMs: ttlOf(options),
+      w: replicasOf('w', options),
+      expected,
+      token: tokenOf(options),
+    };
+    return unlessConditionFails(this.write('set', key, args, options?.signal));
+  }
+
+  /** Sends a call that changes its key. A near cache overrides this to invalidate the key. */
+  protected write<Name extends KeyCallName>(
+    name: Name,
+    key: Bytes,
+    args: KeyCallArguments<Name>,
+    signal: AbortSignal | undefined,
+  ): Promise<KeyCallResult<Name>> {
+    return this.transport.call(name, key, args, signal);
+  }
+
+  async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
+    return (
+      (await unlessConditionFails(this.transport.commit(steps, tokenOf(options), options.signal))) ?? false
+    );
+  }
+
+  async runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
+    const token = command.isWrite ? tokenOf(options) : undefined;
+    return await this.transport.runCommand(command, token, options?.signal);
+  }
+
+  awaitTurn(command: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean> {
+    return this.transport.awaitTurn(command, waitMs, signal);
+  }
+
+  async *scanBytes(options: ScanOptions = {}): AsyncIterable<Buffer> {
+    const prefix = ownBytes(options.prefix ?? '');
+    const limit = pageSizeOf(options);
+    let cursor: string | undefined;
+    do {
+      const page = await this.transport.listKeys(prefix, limit, cursor, options.signal);
+      yield* untilAborted(page.items, options.signal);
+      cursor = page.cursor ?? undefined;
+    } while (cursor !== undefined);
+  }
+
+  async *entries(options?: EntriesOptions): AsyncIterable<KeyedEntry> {
+    const query = entriesQuestionOf(options);
+    let left = query.limit;
+    let cursor: string | undefined;
+    do {
+      const limit = Math.min(left, query.pageSize);
+      const page = await this.transport.listEntries(query, limit, cursor, options?.signal);
+      yield* untilAborted(page.items, options?.signal);
+      left -= page.items.length;
+      cursor = page.cursor ?? undefined;
+    } while (cursor !== undefined && left > 0);
+  }
+
+  watch(options: WatchOptions = {}): Changes {
+    const { prefix, after } = watchOf(options);
+    return new ChangeIterator(
+      (position, signal) => this.transport.readChanges(prefix, position, signal),
+      after,
+      options.signal,
+    );
+  }
+
+  async getText(key: Bytes, options?: ReadOptions): Promise<string | undefined> {
+    return (await this.get(key, options))?.toString('utf8');
+  }
+
+  async getMany(keys: Iterable<Bytes>, options?: ReadOptions): Promise<(Buffer | undefined)[]> {
+    options?.signal?.throwIfAborted();
+    return await forEach(Array.from(keys, ownBytes), (key) => this.get(key, options));
+  }
+
+  async setMany(
+    entries: Iterable<readonly [key: Bytes, value: Bytes]>,
+    options?: WriteOptions,
+  ): Promise<number[]> {
+    options?.signal?.throwIfAborted();
+    const own = Array.from(entries, ([key, value]) => [ownBytes(key), ownBytes(value)] as const);
+    return await forEach(own, ([key, value]) => this.set(key, value, options));
+  }
+
+  async getOrSet(key: Bytes, compute: () => Bytes | Promise<Bytes>, options?: WriteOptions): Promise<Buffer> {
+    return await this.#computations.getOrSet(this, key, compute, options);
+  }
+
+  async transaction<Result>(
+    work: (tx: Transaction) => Promise<Result>,
+    options: ChangeOptions = {},
+  ): Promise<Result> {
+    return await runTransaction(this, work, options);
+  }
+
+  json<Input, Output = Input>(schema?: StandardSchema<Input, Output>): JsonBucket<Input, Output> {
+    return new CheckedBucket(this, schema);
+  }
+
+  hash(key: Bytes): HashHandle {
+    return new BucketHash(new CollectionKey(this, key), TEXT);
+  }
+
+  list(key: Bytes): ListHandle {
+    return new BucketList(new CollectionKey(this, key), TEXT);
+  }
+
+  setOf(key: Bytes): SetHandle {
+    return new BucketSet(new CollectionKey(this, key), TEXT);
+  }
+
+  sortedSet(key: Bytes): SortedSetHandle {
+    return new BucketSortedSet(new CollectionKey(this, key), TEXT);
+  }
+
+  stream(key: Bytes): StreamHandle {
+    return new BucketStream(new CollectionKey(this, key), TEXT);
+  }
+
+  async lock<Result>(name: Bytes, work: Work<Result>, options?: LockOptions): Promise<Result> {
+    return await withLock(this.transport, name, work, options);
+  }
+
+  async elect<Result>(name: Bytes, work: Work<Result>, options?: ElectionOptions): Promise<Result> {
+    return await elect(this.transport, name, work, options);
+  }
+
+  once(name: string, times: string, job: Job, options?: JobOptions): ScheduledJob {
+    return new Schedule(this, this.transport, name, times, job, options);
+  }
+
+  async *scan(options?: ScanOptions): AsyncIterable<string> {
+    for await (const key of this.scanBytes(options)) yield key.toString('utf8');
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * The interface between `BucketHandle` and a cluster. `NetworkTransport` implements it over HTTP and RESP, and `WorkerTransport`
+ * over the thread of an embedded node.
+ *
+ * A transport only encodes requests and decodes replies: the handle has validated the options. A transport copies the key and the
+ * value of `call` before it returns, because they are the application's own. Its methods may throw instead of rejecting.
+ */
+import type { PlainReply } from '../../base/plain-reply.js';
+import type { CollectionCommand, CommandRunner } from '../collections/command.js';
+import type { LockPlaces } from '../locks/lock-queue.js';
+import type { ChangedKeys } from '../near-cache/changed-keys.js';
+import type { EntriesQuestion } from './arguments.js';
+import type { Bytes, Entry, KeyedEntry } from './bucket.js';
+import type { ChangesRead } from './changes.js';
+import type { TransactionStep } from './transaction.js';
+
+/** The validated options of a call on one key. Undefined fields use the bucket's defaults. */
+export interface KeyCallOptions {
+  /** The number of replicas that must respond to a read. */
+  readonly r?: number | undefined;
+  /** The number of replicas that must acknowledge a write. */
+  readonly w?: number | undefined;
+  readonly maxStalenessMs?: number | undefined;
+  readonly ttlMs?: number | undefined;
+  /** The version that the key must have, or whether it must exist. Otherwise the write fails with CONDITION_FAILED. */
+  readonly expected?: number | 'absent' | 'present';
+  /** Fencing token: the write fails unless this token still holds the lock. */
+  readonly token?: number | undefined;
+}
+
+/** The calls on one key. Each transport has a table with the encoding of every one. */
+interface KeyCalls {
+  get: { args: KeyCallOptions; result: Buffer | undefined };
+  getEntry: { args: KeyCallOptions; result: Entry | undefined };
+  has: { args: KeyCallOptions; result: boolean };
+  /** The result is the new version. */
+  set: { args: KeyCallOptions & { readonly value: Bytes }; result: number };
+  delete: { args: KeyCallOptions; result: boolean };
+  increment: { args: KeyCallOptions & { readonly by: number }; result: number };
+  /** The result says whether the time to live has changed. */
+  touch: { args: KeyCallOptions; result: boolean };
+  getAndDelete: { args: KeyCallOptions; result: Buffer | undefined };
+}
+
+export type KeyCallName = keyof KeyCalls;
+export type KeyCallArguments<Name extends KeyCallName> = KeyCalls[Name]['args'];
+export type KeyCallResult<Name extends KeyCallName> = KeyCalls[Name]['result'];
+
+export interface Page<Item> {
+  readonly items: readonly Item[];
+  /** Where the next page begins, or null if this is the last page. */
+  readonly cursor: string | null;
+}
+
+export interface BucketTransport extends LockPlaces, Pick<CommandRunner, 'awaitTurn'> {
+  /** The name of the bucket. */
+  readonly name: string;
+  call<Name extends KeyCallName>(
+    name: Name,
+    key: Bytes,
+    args: KeyCallArguments<Name>,
+    signal?: AbortSignal,
+  ): Promise<KeyCallResult<Name>>;
+  runCommand(command: CollectionCommand, token?: number, signal?: AbortSignal): Promise<PlainReply>;
+  /** Applies all steps atomically. Rejects with CONDITION_FAILED if a key does not have the expected version. */
+  commit(steps: readonly TransactionStep[], token?: number, signal?: AbortSignal): Promise<true>;
+  /** Reads a page of keys; without a cursor, the first one. */
+  listKeys(prefix: Buffer, limit: number, cursor?: string, signal?: AbortSignal): Promise<Page<Buffer>>;
+  /** Reads a page of entries in key order; without a cursor, the first one. */
+  listEntries(
+    query: EntriesQuestion,
+    limit: number,
+    cursor?: string,
+    signal?: AbortSignal,
+  ): Promise<Page<KeyedEntry>>;
+  /** Waits for changes after a position. Without a position it only returns where a new watch starts. */
+  readChanges(prefix: Buffer, after: string | undefined, signal: AbortSignal): Promise<ChangesRead>;
+  /** Returns the keys that have changed after a position. Near caches use it. */
+  changedKeys(after: string | undefined, waitMs: number): Promise<ChangedKeys>;
+}

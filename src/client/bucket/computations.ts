@@ -1,0 +1,113 @@
+/**
+ * Computes missing values for `Bucket.getOrSet`. One caller in a process computes a value while the others wait for it.
+ *
+ * Across processes, a marker key next to the value's key signals that the value is being computed. Its owner renews it, and it
+ * expires soon after the owner dies. The marker only saves work: two processes may still compute the same value if one of them
+ * was paused. Correctness rests on the last step alone, which writes the value only if the key is still absent.
+ *
+ * Eventual buckets have no compare-and-set, so there each process computes the value independently.
+ */
+import { QuoinError } from '../../base/errors.js';
+import { pause, unlessAborted } from '../signals.js';
+import { checkOptions } from './arguments.js';
+import { type Bucket, type Bytes, ownBytes, type WriteOptions } from './bucket.js';
+
+/** The suffix that turns a value's key into its marker's key. A suffix keeps the marker accessible to the same users. */
+const MARKER = Buffer.from(':computing');
+const MARKER_TTL_MS = 5000;
+const RENEWAL_MS = 1000;
+const FIRST_PAUSE_MS = 10;
+const LONGEST_PAUSE_MS = 200;
+const NEVER = new AbortController().signal;
+
+type Compute = () => Bytes | Promise<Bytes>;
+
+export class Computations {
+  /** The running computations, keyed by bucket and key. */
+  readonly #running = new Map<string, Promise<Buffer>>();
+
+  async getOrSet(bucket: Bucket, key: Bytes, compute: Compute, options: WriteOptions = {}): Promise<Buffer> {
+    checkOptions('getOrSet', options);
+    const own = ownBytes(key);
+    const { signal = NEVER, ...others } = options;
+    const present = await bucket.get(own, { signal });
+    if (present !== undefined) return present;
+    const name = `${bucket.name} ${own.toString('latin1')}`;
+    let running = this.#running.get(name);
+    if (running === undefined) {
+      // The signal is not passed on, because other callers may be waiting for the same computation.
+      running = new Computation(bucket, own, compute, others).run();
+      this.#running.set(name, running);
+      const forget = (): unknown => this.#running.delete(name);
+      running.then(forget, forget);
+    }
+    return Buffer.from(await unlessAborted(running, signal));
+  }
+}
+
+class Computation {
+  readonly #bucket: Bucket;
+  readonly #key: Buffer;
+  readonly #marker: Buffer;
+  readonly #compute: Compute;
+  readonly #options: WriteOptions;
+
+  constructor(bucket: Bucket, key: Buffer, compute: Compute, options: WriteOptions) {
+    this.#bucket = bucket;
+    this.#key = key;
+    this.#marker = Buffer.concat([key, MARKER]);
+    this.#compute = compute;
+    this.#options = options;
+  }
+
+  async run(): Promise<Buffer> {
+    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2)) {
+      const isMine = await this.#mark();
+      if (isMine === undefined) return await this.#computeAlone();
+      if (isMine) return await this.#computeForAll();
+      const present = await this.#bucket.get(this.#key);
+      if (present !== undefined) return present;
+      await pause(pauseMs, NEVER);
+    }
+  }
+
+  /** Tries to acquire the marker. Returns false if another process holds it, and undefined if the bucket has no compare-and-set. */
+  async #mark(): Promise<boolean | undefined> {
+    try {
+      const options = { ttlMs: MARKER_TTL_MS };
+      return (await this.#bucket.compareAndSet(this.#marker, 'absent', '', options)) !== undefined;
+    } catch (error) {
+      if (error instanceof QuoinError && error.code === 'READ_MODIFY_WRITE') return undefined;
+      throw error;
+    }
+  }
+
+  async #computeAlone(): Promise<Buffer> {
+    const value = ownBytes(await this.#compute());
+    await this.#bucket.set(this.#key, value, this.#options);
+    return value;
+  }
+
+  async #computeForAll(): Promise<Buffer> {
+    const ignore = (): undefined => undefined;
+    const renewal = setInterval(
+      () => void this.#bucket.touch(this.#marker, MARKER_TTL_MS).catch(ignore),
+      RENEWAL_MS,
+    );
+    try {
+      // The marker's previous owner may have written the value just before releasing it.
+      let value = await this.#bucket.get(this.#key);
+      if (value !== undefined) return value;
+      const computed = ownBytes(await this.#compute());
+      while (value === undefined) {
+        const version = await this.#bucket.compareAndSet(this.#key, 'absent', computed, this.#options);
+        value = version === undefined ? await this.#bucket.get(this.#key) : computed;
+      }
+      return value;
+    } finally {
+      clearInterval(renewal);
+      // If the deletion fails, the marker soon expires.
+      await this.#bucket.delete(this.#marker).catch(ignore);
+    }
+  }
+}

@@ -1,0 +1,93 @@
+/** `createBucket`, which clients, embedded nodes and embedded clusters have in common, and the client's request for it. */
+import { QuoinError } from '../../base/errors.js';
+import type { JsonObject } from '../../base/json-values.js';
+import { JsonCall } from '../calls/json-call.js';
+import type { Caller } from '../transport/caller.js';
+import { checkBucketName } from './arguments.js';
+import type { Bucket, CallOptions } from './bucket.js';
+
+/** The name and policy of a bucket, with the keys of `buckets` in the configuration file. */
+export interface BucketOptions {
+  readonly name: string;
+  /** Default: `raft`. */
+  readonly replication?: 'raft' | 'mencius' | 'primary' | 'quorum';
+  /** Default: `lmdb`. */
+  readonly engine?: 'memory' | 'lmdb' | 'rocksdb';
+  /**
+   * With `together`, all keys are in one group, and a transaction may use any of them. Default: `spread` over all groups, except
+   * for `default` with `raft`.
+   */
+  readonly keys?: 'spread' | 'together';
+  /** Time to live for keys written without one, with its unit: `30m`. Default: none. */
+  readonly ttl?: string;
+  /**
+   * The replicas of each key of a `quorum` bucket (`n`), and how many must respond to a read (`r`) and acknowledge a write (`w`).
+   * Default: 3 replicas, and a majority for both.
+   */
+  readonly n?: number;
+  readonly r?: number;
+  readonly w?: number;
+  readonly readRepair?: boolean;
+  readonly hintedHandoff?: boolean;
+  readonly antiEntropy?: boolean;
+  /** Replicas in addition to the primary that must have a write to a `primary` bucket before it is acknowledged. Default: 1. */
+  readonly acks?: 0 | 1 | 'all';
+  readonly firstFound?: boolean;
+  readonly durable?: boolean;
+  /** Engine `memory` only: keys that are not used for this time are removed, with its unit. Default: never. */
+  readonly maxIdle?: string;
+  /** Engine `memory` only: bytes, or a size such as `1gb`, that the bucket may use on each node. Default: no bound. */
+  readonly maxMemory?: number | string;
+  /** Which keys are removed when `maxMemory` is reached. Default: `noeviction`, and writes are refused. */
+  readonly eviction?: 'noeviction' | 'lru' | 'lfu';
+  /** How much change history is kept on disk, so that a watcher can resume after a long time: bytes, or a size such as `1gb`. */
+  readonly history?: number | string;
+}
+
+export interface BucketCreator {
+  /**
+   * Creates a bucket, unless it exists with the same policy, and resolves with a handle on it. Rejects with BUCKET_EXISTS when it
+   * has another policy. The call is safe to repeat, also after OUTCOME_UNKNOWN.
+   */
+  createBucket(policy: BucketOptions, options?: CallOptions): Promise<Bucket>;
+}
+
+/** Converts a policy to the JSON that a node checks. Throws WRONG_ARGUMENTS. */
+export function toPolicyJson(policy: BucketOptions): JsonObject {
+  if (typeof policy !== 'object' || policy === null)
+    throw new QuoinError('WRONG_ARGUMENTS', "createBucket takes a policy, such as { name: 'orders' }");
+  checkBucketName(policy.name);
+  try {
+    return JSON.parse(JSON.stringify(policy)) as JsonObject;
+  } catch (cause) {
+    throw new QuoinError('WRONG_ARGUMENTS', 'the policy of a bucket must be plain data', { cause });
+  }
+}
+
+class EnsureBucketCall extends JsonCall {
+  override get isRepeatable(): boolean {
+    return true;
+  }
+
+  /** The request is idempotent, so a node that does not respond can be abandoned for another. */
+  override get isPatient(): boolean {
+    return false;
+  }
+}
+
+export async function requestBucket(
+  caller: Caller,
+  policy: BucketOptions,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const body = toPolicyJson(policy);
+  try {
+    await caller.run(new EnsureBucketCall('PUT', `/v1/buckets/${policy.name}`, body), signal);
+  } catch (cause) {
+    if (!(cause instanceof QuoinError) || cause.code !== 'METHOD_NOT_ALLOWED') throw cause;
+    throw new QuoinError('NOT_SUPPORTED', 'a node runs a version without createBucket', {
+      cause,
+      remedy: 'Update the nodes, or use `quoin bucket create`.',
+    });
+  }
+}

@@ -1,0 +1,41 @@
+/** A request about the cluster or its buckets, in JSON. */
+import type { JsonObject } from '../../base/json-values.js';
+import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
+import { jsonOf } from '../transport/single-request.js';
+import { HttpCall } from './call.js';
+
+/** Resolves to the JSON of the response, or to an empty object if it has none. */
+export class JsonCall extends HttpCall<JsonObject> {
+  readonly #request: HttpRequest;
+
+  constructor(method: HttpRequest['method'], path: string, body?: JsonObject) {
+    super();
+    this.#request = {
+      method,
+      path,
+      headers: body === undefined ? {} : { 'content-type': 'application/json' },
+      body: body && Buffer.from(JSON.stringify(body)),
+    };
+  }
+
+  get isWrite(): boolean {
+    return this.#request.method !== 'GET';
+  }
+
+  /** Cluster changes may take long and cannot be retried once they may have been applied, so they get the full timeout. */
+  override get isPatient(): boolean {
+    return this.isWrite;
+  }
+
+  get sizeBytes(): number {
+    return this.#request.path.length + (this.#request.body?.length ?? 0);
+  }
+
+  request(): HttpRequest {
+    return this.#request;
+  }
+
+  resultOfAnswer(answer: HttpAnswer, url: string): JsonObject {
+    return jsonOf(answer, url);
+  }
+}

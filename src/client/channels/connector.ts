@@ -1,0 +1,76 @@
+/** Opens the connection on which a client publishes and subscribes, to the Redis port of any node. */
+import { asError, QuoinError } from '../../base/errors.js';
+import type { KnownNodes } from '../discovery/known-nodes.js';
+import { builtinModule } from '../platform.js';
+import type { Login } from '../transport/login.js';
+import { greet } from '../transport/node-link.js';
+import { type MessageListener, RespClient } from '../transport/resp-client.js';
+
+export interface ChannelPlaces {
+  /** Makes a connection that speaks RESP3. Rejects with `QuoinError`. */
+  connect(listener: MessageListener): Promise<RespClient>;
+}
+
+export class ClusterPlaces implements ChannelPlaces {
+  readonly #nodes: KnownNodes;
+  readonly #login: Login;
+  readonly #silenceMs: number;
+  readonly #isPatient: boolean;
+  /** The index of the node to try next. It starts at random, so that clients spread over the nodes. */
+  #turn = Math.floor(Math.random() * 1024);
+
+  /** If `isPatient` is true, a late response does not close the connection. */
+  constructor(nodes: KnownNodes, login: Login, silenceMs: number, isPatient = false) {
+    this.#nodes = nodes;
+    this.#login = login;
+    this.#silenceMs = silenceMs;
+    this.#isPatient = isPatient;
+  }
+
+  async connect(listener: MessageListener): Promise<RespClient> {
+    if (builtinModule('node:net') === undefined)
+      throw new QuoinError(
+        'NOT_SUPPORTED',
+        'channels need a connection to the Redis port of a node, and this runtime has no TCP connections',
+        { remedy: 'Publish and subscribe in a service that runs on Node.js.' },
+      );
+    const view = await this.#nodes.look();
+    if (view === undefined) throw new QuoinError('UNREACHABLE', 'no node answers');
+    let failure = new QuoinError('UNREACHABLE', 'no node has a Redis port that can be reached');
+    for (let step = 0; step < view.nodes.length; step++) {
+      const node = view.nodes[this.#turn++ % view.nodes.length]!;
+      for (const address of node.resp) {
+        try {
+          return await this.#open({ ...address, listener }, view.clusterId);
+        } catch (error) {
+          // A wrong password is wrong everywhere.
+          if (error instanceof QuoinError && !error.retriable) throw error;
+          failure = new QuoinError('UNREACHABLE', asError(error).message, { cause: error });
+        }
+      }
+    }
+    throw failure;
+  }
+
+  async #open(
+    address: { readonly host: string; readonly port: number; readonly listener: MessageListener },
+    clusterId: string,
+  ): Promise<RespClient> {
+    const login = this.#login;
+    const client = await RespClient.connect({
+      ...address,
+      tls: login.tls,
+      timeoutMs: this.#silenceMs,
+      holdsProcess: false,
+      isPatient: this.#isPatient,
+    });
+    try {
+      await greet(client, clusterId, login);
+      await client.command('HELLO', '3');
+      return client;
+    } catch (error) {
+      client.close();
+      throw error;
+    }
+  }
+}

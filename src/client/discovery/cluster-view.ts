@@ -1,0 +1,70 @@
+/** What `GET /v1/cluster` tells a client: where the nodes are, and which of them leads each slot. */
+import { parseAddress } from '../../base/address.js';
+import { SLOT_COUNT } from '../../base/slots.js';
+import { isRedisAddress, type NodeAddress, parseNodeUrl } from './node-choice.js';
+
+export interface NodeView {
+  readonly id: string;
+  /** Candidate addresses of the node's Redis port, most likely first. */
+  readonly resp: readonly { readonly host: string; readonly port: number }[];
+  /** Undefined if the node reports no usable HTTP address. */
+  readonly http: NodeAddress | undefined;
+}
+
+export interface ClusterView {
+  readonly clusterId: string;
+  /** The cluster's time when the response was made, or undefined if the node does not report it. */
+  readonly timeMs: number | undefined;
+  /** Nodes that serve clients and are not leaving the cluster. */
+  readonly nodes: readonly NodeView[];
+  /** For each slot, the index of its leader in `nodes`, or -1 if no leader is known. */
+  readonly leaders: Int16Array;
+  /** The slots of buckets whose keys live together, by the buckets' names. */
+  readonly bucketSlots: ReadonlyMap<string, number>;
+  /** Whether every slot currently has a leader. */
+  readonly isLed: boolean;
+}
+
+type Json = Readonly<Record<string, unknown>>;
+
+function objects(value: unknown): readonly Json[] {
+  const all: readonly unknown[] = Array.isArray(value) ? value : [];
+  return all.filter((one): one is Json => typeof one === 'object' && one !== null);
+}
+
+function nodeIn(json: Json, asked: NodeAddress): NodeView | undefined {
+  const { id, resp, http, roles, self, leaving } = json;
+  if (typeof id !== 'string' || !Array.isArray(roles) || !roles.includes('coordinator') || leaving === true)
+    return undefined;
+  const reported = typeof resp === 'string' ? parseAddress(resp) : undefined;
+  const addresses = reported === undefined || reported.port === 0 ? [] : [reported];
+  // The address that a node reports may be unreachable from here (a tunnel, a container), but the host that just responded is
+  // reachable.
+  if (self === true && reported !== undefined) {
+    const { host, port } = isRedisAddress(asked) ? asked : { host: asked.host, port: reported.port };
+    if (host !== reported.host || port !== reported.port) addresses.push({ host, port });
+  }
+  // Assume that all nodes use TLS if the responding node does.
+  const url = `${/^(https|rediss):/.test(asked.url) ? 'https' : 'http'}://${String(http)}`;
+  return { id, resp: addresses, http: URL.canParse(url) ? parseNodeUrl(url) : undefined };
+}
+
+/** Returns undefined if the JSON does not describe a cluster. `asked` is the node that responded. */
+export function clusterViewIn(json: Json | undefined, asked: NodeAddress): ClusterView | undefined {
+  if (typeof json?.id !== 'string') return undefined;
+  const nodes = objects(json.nodes).flatMap((node) => nodeIn(node, asked) ?? []);
+  const leaders = new Int16Array(SLOT_COUNT).fill(-1);
+  let isLed = true;
+  for (const { leader, slots } of objects(json.groups)) {
+    const place = nodes.findIndex(({ id }) => id === leader);
+    for (const { from, to } of objects(slots)) {
+      if (typeof leader !== 'string') isLed = false;
+      if (typeof from === 'number' && typeof to === 'number') leaders.fill(place, from, to + 1);
+    }
+  }
+  const bucketSlots = new Map<string, number>();
+  for (const { name, slot } of objects(json.buckets))
+    if (typeof name === 'string' && typeof slot === 'number') bucketSlots.set(name, slot);
+  const timeMs = typeof json.timeMs === 'number' ? json.timeMs : undefined;
+  return { clusterId: json.id, timeMs, nodes, leaders, bucketSlots, isLed };
+}

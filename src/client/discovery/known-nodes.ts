@@ -1,0 +1,76 @@
+/**
+ * The nodes that a client knows: the configured ones, among which it chooses, and the last seen members of the cluster, as a
+ * fallback when no configured node responds.
+ */
+
+import { jsonObjectOf } from '../transport/http-errors.js';
+import { type HttpRequest, NoAnswer } from '../transport/http-exchange.js';
+import type { HttpTransport } from '../transport/http-transport.js';
+import type { VersionClock } from '../transport/version-clock.js';
+import { type ClusterView, clusterViewIn } from './cluster-view.js';
+import type { NodeAddress } from './node-choice.js';
+
+/** How long a node may take to describe the cluster. */
+const LOOK_MS = 2000;
+const LOOK: HttpRequest = {
+  method: 'GET',
+  path: '/v1/cluster',
+  headers: {},
+  body: undefined,
+  isInBackground: true,
+};
+
+export class KnownNodes {
+  readonly #http: HttpTransport;
+  readonly #versions: VersionClock;
+  readonly #silenceMs: number;
+  readonly #ending = new AbortController();
+  #others: readonly NodeAddress[] = [];
+  #clusterId: string | undefined;
+
+  /** `versions` is updated with the cluster's time from each response. */
+  constructor(http: HttpTransport, versions: VersionClock, attemptTimeoutMs: number) {
+    this.#http = http;
+    this.#versions = versions;
+    this.#silenceMs = Math.min(attemptTimeoutMs, LOOK_MS);
+  }
+
+  /**
+   * Fetches the cluster view from the first node that responds, trying each once. Returns undefined if none responds. Does not
+   * keep the process alive.
+   */
+  async look(): Promise<ClusterView | undefined> {
+    const { nodes } = this.#http;
+    const others = this.#others.filter(({ url }) => nodes.all.every((node) => node.url !== url));
+    for (const node of [...nodes.all, ...others]) {
+      if (this.#ending.signal.aborted) return undefined;
+      const view = await this.#lookAt(node);
+      // An address that a node reports may lead to another cluster from here.
+      if (view === undefined || (this.#clusterId !== undefined && view.clusterId !== this.#clusterId))
+        continue;
+      this.#clusterId = view.clusterId;
+      this.#others = view.nodes.flatMap(({ http }) => http ?? []);
+      // No configured node responded, so use this discovered node for calls too.
+      if (others.includes(node)) nodes.add(node);
+      return view;
+    }
+    return undefined;
+  }
+
+  close(): void {
+    this.#ending.abort();
+  }
+
+  async #lookAt(node: NodeAddress): Promise<ClusterView | undefined> {
+    try {
+      const askedAtMs = performance.now();
+      const answer = await this.#http.send(node, LOOK, this.#silenceMs, this.#ending.signal);
+      const view = answer.status === 200 ? clusterViewIn(jsonObjectOf(answer.body), node) : undefined;
+      if (view?.timeMs !== undefined) this.#versions.learn(view.timeMs, askedAtMs, performance.now());
+      return view;
+    } catch (error) {
+      if (error instanceof NoAnswer) return undefined;
+      throw error;
+    }
+  }
+}

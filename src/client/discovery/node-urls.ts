@@ -1,0 +1,80 @@
+/**
+ * Addresses of nodes as people type them, the same for `connect` and for the command line (`--url`, `QUOIN_URL`): `redis://host:port`,
+ * `http://host:port`, with TLS `rediss://` and `https://`, several separated by commas. An address without a scheme is one of the Redis protocol.
+ */
+import { formatAddress } from '../../base/address.js';
+import { QuoinError } from '../../base/errors.js';
+import { loginIn } from '../transport/login.js';
+import type { NodeAddress } from './node-choice.js';
+import { ENCODED_LOGIN, isLoginCut, withoutLogin } from './url-credentials.js';
+
+const DEFAULT_REDIS_PORT = 7001;
+const SCHEMES = 'redis://, rediss://, http:// or https://';
+
+export interface TypedNode extends NodeAddress {
+  readonly username: string;
+  readonly password: string;
+  readonly isHttp: boolean;
+  readonly isSecure: boolean;
+  /** The name of a bucket, or its number, as the path of a Redis address gives it. */
+  readonly bucket: string | undefined;
+}
+
+function refusal(text: string, problem: string): QuoinError {
+  return new QuoinError('WRONG_ARGUMENTS', `'${withoutLogin(text)}' ${problem}`);
+}
+
+/** A comma separates addresses, except in the password of an HTTP address that is the only address. */
+function partsOf(text: string): readonly string[] {
+  if (/^https?:\/\/[^/?#\\]*@[^,]*$/i.test(text)) return [text];
+  return text
+    .split(',')
+    .map((part) => part.trim())
+    .filter((part) => part !== '');
+}
+
+/** Throws if a password contains an unescaped character that cuts the URL short. In a list of addresses that includes the comma. */
+function checkLogins(urls: readonly string[]): void {
+  const isCut = urls.some((url, index) => {
+    const isBeforeRest = /^[^/]*@/.test(urls[index + 1] ?? '') && !URL.canParse(withScheme(url, false));
+    return isLoginCut(url) || isBeforeRest;
+  });
+  if (isCut) throw new QuoinError('WRONG_ARGUMENTS', ENCODED_LOGIN);
+}
+
+function withScheme(text: string, isSecure: boolean): string {
+  return text.includes('://') ? text : `${isSecure ? 'rediss' : 'redis'}://${text}`;
+}
+
+function nodeOf(text: string, isSecure: boolean): TypedNode {
+  const typed = withScheme(text, isSecure);
+  if (!URL.canParse(typed)) throw refusal(text, 'is not a valid address, such as redis://127.0.0.1:7001');
+  const url = new URL(typed);
+  const { protocol, hostname, pathname, search, hash } = url;
+  if (!/^(rediss?|quoin|https?):$/.test(protocol)) throw refusal(text, `must begin with ${SCHEMES}`);
+  const isHttp = protocol.startsWith('http');
+  if (isHttp && (pathname !== '/' || search !== '' || hash !== ''))
+    throw refusal(text, 'must end with the port: an HTTP address has no path here');
+  const isEncrypted = protocol === 'rediss:' || protocol === 'https:';
+  const path = decodeURIComponent(pathname.replace(/^\//, ''));
+  // An IPv6 address has brackets in a URL, but nowhere else.
+  const host = hostname === '' ? '127.0.0.1' : hostname.replace(/^\[(.*)\]$/, '$1');
+  const defaultPort = isHttp ? (isEncrypted ? 443 : 80) : DEFAULT_REDIS_PORT;
+  const port = url.port === '' ? defaultPort : Number(url.port);
+  return {
+    url: isHttp ? url.origin : `${isEncrypted ? 'rediss' : 'redis'}://${formatAddress(host, port)}`,
+    host,
+    port,
+    ...loginIn(url),
+    isHttp,
+    isSecure: isEncrypted,
+    bucket: path === '' ? undefined : path,
+  };
+}
+
+/** `isSecure` makes addresses without a scheme use TLS. Throws WRONG_ARGUMENTS. */
+export function readNodeUrls(text: string, isSecure: boolean): readonly TypedNode[] {
+  const parts = partsOf(text);
+  checkLogins(parts);
+  return parts.map((part) => nodeOf(part, isSecure));
+}

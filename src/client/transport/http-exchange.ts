@@ -1,0 +1,163 @@
+/**
+ * Sends one HTTP request to one node and reads the whole response. It uses `node:http` rather than `fetch` where available,
+ * because that sends keys in the path unchanged (a URL parser would normalize away a key `..`) and shows whether a request may
+ * have reached the node.
+ */
+import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import { QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { NodeAddress } from '../discovery/node-choice.js';
+import { builtinModule } from '../platform.js';
+import { linkSignals } from '../signals.js';
+import { connectionProblem, type TlsOptions, tlsRemedy } from './tls.js';
+
+export interface HttpRequest {
+  readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST' | 'PATCH';
+  /** Percent-encoded path and query. */
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Buffer | undefined;
+  /** If true, the request does not keep the process alive. */
+  readonly isInBackground?: boolean;
+  /** Whether this is a long poll, which other requests must not queue behind. */
+  readonly waits?: boolean;
+}
+
+export interface HttpAnswer {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+/** The error for a request that got no response. */
+export class NoAnswer extends Error {
+  override readonly name = 'NoAnswer';
+  /** If false, the node definitely has not seen the request. */
+  readonly mayHaveArrived: boolean;
+
+  constructor(message: string, mayHaveArrived: boolean, cause: unknown) {
+    super(message, { cause });
+    this.mayHaveArrived = mayHaveArrived;
+  }
+}
+
+/** Returns the error for an unanswered request that had no effect or was a read. */
+export function unreachable(node: NodeAddress, error: NoAnswer): QuoinError {
+  const { cause } = error;
+  const remedy = cause instanceof QuoinError ? cause.remedy : cause instanceof Error && tlsRemedy(cause);
+  const options = { cause: error, remedy: remedy || undefined };
+  return new QuoinError('UNREACHABLE', `${node.url}: ${error.message}`, options);
+}
+
+/** Returns a keep-alive agent, or undefined if the runtime pools connections itself. */
+export function createAgent(tls?: TlsOptions): Agent | undefined {
+  const options = { keepAlive: true, scheduling: 'lifo' } as const;
+  const http = builtinModule('node:http');
+  if (http === undefined) return undefined;
+  const https = tls === undefined ? undefined : builtinModule('node:https');
+  return https === undefined ? new http.Agent(options) : new https.Agent({ ...options, ...tls });
+}
+
+/**
+ * Rejects only with `NoAnswer`. `silenceMs` is how long the connection may go without progress, including while it is being
+ * established. The signal aborts the request immediately.
+ */
+export function exchange(
+  agent: Agent | undefined,
+  node: NodeAddress,
+  call: HttpRequest,
+  silenceMs: number,
+  signal: AbortSignal,
+): Promise<HttpAnswer> {
+  const http = builtinModule(node.url.startsWith('https:') ? 'node:https' : 'node:http');
+  return http === undefined || agent === undefined
+    ? fetchAnswer(node, call, silenceMs, signal)
+    : requestAnswer(http.request, agent, node, call, silenceMs, signal);
+}
+
+/** For runtimes without `node:http`. */
+async function fetchAnswer(
+  node: NodeAddress,
+  { method, path, headers, body }: HttpRequest,
+  silenceMs: number,
+  signal: AbortSignal,
+): Promise<HttpAnswer> {
+  const url = node.url + path;
+  // A URL parser treats a key `.` or `..` as a relative path segment, even when it is percent-encoded.
+  if (new URL(url).pathname !== path.split('?', 1)[0])
+    throw new NoAnswer(`this runtime cannot send the path ${path}`, false, undefined);
+  const ending = new AbortController();
+  const unlink = linkSignals(ending, [signal, AbortSignal.timeout(silenceMs)]);
+  try {
+    const answer = await fetch(url, { method, headers, signal: ending.signal, ...(body && { body }) });
+    const received = Buffer.from(await answer.arrayBuffer());
+    return { status: answer.status, headers: Object.fromEntries(answer.headers), body: received };
+  } catch (error) {
+    throw new NoAnswer(error instanceof Error ? connectionProblem(error) : String(error), true, error);
+  } finally {
+    unlink();
+  }
+}
+
+function requestAnswer(
+  request: typeof import('node:http').request,
+  agent: Agent,
+  node: NodeAddress,
+  call: HttpRequest,
+  silenceMs: number,
+  signal: AbortSignal,
+): Promise<HttpAnswer> {
+  return new Promise((resolve, reject) => {
+    let mayHaveArrived = false;
+    const fail = (error: Error): void =>
+      reject(new NoAnswer(connectionProblem(error), mayHaveArrived, error));
+    const { method, path, body } = call;
+    const headers: Record<string, string> = { ...call.headers };
+    if (body !== undefined) headers['content-length'] = String(body.length);
+    const outgoing = request({
+      agent,
+      host: node.host,
+      port: node.port,
+      method,
+      path,
+      headers,
+      signal,
+      timeout: silenceMs,
+    });
+    outgoing.on('socket', (socket) => {
+      if (call.isInBackground === true) socket.unref();
+      const connected = node.url.startsWith('https:') ? 'secureConnect' : 'connect';
+      if (!socket.connecting) mayHaveArrived = true;
+      else socket.once(connected, () => (mayHaveArrived = true));
+    });
+    outgoing.on('timeout', () => outgoing.destroy(new Error(`silent for ${silenceMs} ms`)));
+    outgoing.on('error', fail);
+    outgoing.on('response', (response) => {
+      receive(response).then((received) => {
+        resolve({ status: response.statusCode ?? 0, headers: response.headers, body: received });
+      }, fail);
+    });
+    outgoing.end(body);
+  });
+}
+
+/** Large enough for the largest value in base64, as a watch sends it. */
+const MAX_ANSWER_BYTES = 2 * LIMITS.maxRequestBytes;
+
+/** Reads the whole body. Rejects if the response is truncated, or larger than any that a node sends. */
+function receive(response: IncomingMessage): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = [];
+    let sizeBytes = 0;
+    response.on('data', (chunk: Buffer) => {
+      chunks.push(chunk);
+      sizeBytes += chunk.length;
+      if (sizeBytes > MAX_ANSWER_BYTES) response.destroy(new Error('the answer is too large'));
+    });
+    response.on('error', reject);
+    response.on('end', () => resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, sizeBytes)));
+    response.on('close', () => {
+      if (!response.complete) reject(new Error('the answer was cut off'));
+    });
+  });
+}

@@ -1,0 +1,62 @@
+/**
+ * Finds the HTTP servers of nodes that the client knows by their Redis ports. A node is asked for its HTTP address once for all
+ * waiting calls, and again after that server has failed to respond.
+ */
+import { QuoinError } from '../../base/errors.js';
+import { type NodeAddress, parseNodeUrl } from '../discovery/node-choice.js';
+import { askSeed, httpAddressesOf } from '../discovery/seeds.js';
+import { unlessAborted } from '../signals.js';
+import { NoAnswer } from './http-exchange.js';
+import type { Login } from './login.js';
+import type { RespClient } from './resp-client.js';
+import { findNode } from './single-request.js';
+import { httpScheme } from './tls.js';
+
+export class HttpServers {
+  readonly #login: Login;
+  readonly #searchMs: number;
+  readonly #found = new Map<NodeAddress, Promise<NodeAddress>>();
+  readonly #connections = new Set<RespClient>();
+  readonly #ending = new AbortController();
+
+  /** `searchMs`: how long a node may take to answer. */
+  constructor(login: Login, searchMs: number) {
+    this.#login = login;
+    this.#searchMs = searchMs;
+  }
+
+  /** Rejects with `NoAnswer` if the node is unreachable, with the `QuoinError` that it returned, or with the signal's reason. */
+  of(node: NodeAddress, signal: AbortSignal): Promise<NodeAddress> {
+    let found = this.#found.get(node);
+    if (found === undefined) {
+      found = this.#search(node);
+      this.#found.set(node, found);
+      found.catch(() => this.forget(node));
+    }
+    return unlessAborted(found, signal);
+  }
+
+  forget(node: NodeAddress): void {
+    this.#found.delete(node);
+  }
+
+  close(): void {
+    this.#ending.abort();
+    for (const connection of this.#connections) connection.close();
+  }
+
+  async #search({ host, port }: NodeAddress): Promise<NodeAddress> {
+    const login = this.#login;
+    const searchMs = this.#searchMs;
+    try {
+      const answer = await askSeed({ host, port, ...login }, searchMs, this.#connections, false);
+      const { clusterId } = answer;
+      const search = { addresses: httpAddressesOf(answer), clusterId, login, searchMs };
+      const { address } = await findNode(search, this.#ending.signal);
+      return parseNodeUrl(`${httpScheme(login.tls)}://${address}`);
+    } catch (error) {
+      if (error instanceof QuoinError && error.retriable) throw new NoAnswer(error.message, false, error);
+      throw error;
+    }
+  }
+}

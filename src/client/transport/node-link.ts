@@ -1,0 +1,111 @@
+/**
+ * The Redis-protocol connections to one node: one for reads and one for writes, because replies come in request order and a read
+ * would otherwise wait for the disk sync of an earlier write.
+ *
+ * Invariant: a connection is used only after the node has shown that it supports the commands and belongs to the cluster (from
+ * here, an address that a node reports may lead to another cluster).
+ */
+import type { HostAndPort } from '../../base/address.js';
+import { type Login, logIn } from './login.js';
+import { RespClient } from './resp-client.js';
+import { RespError } from './resp-reader.js';
+
+const FIRST_PAUSE_MS = 100;
+const LONGEST_PAUSE_MS = 5000;
+/** The reconnect delay for a node that responds but is unusable, which is unlikely to change soon. */
+const UNFIT_PAUSE_MS = 30_000;
+
+export interface NodeLinkOptions {
+  /** Candidate addresses of the node, most likely first. */
+  readonly addresses: readonly HostAndPort[];
+  readonly clusterId: string;
+  readonly login: Login;
+  /** How long a request may go without an answer. */
+  readonly silenceMs: number;
+}
+
+class Unfit extends Error {}
+
+/** Logs in and checks the node. Throws if the connection is unusable for calls on keys; a node of version 0.1 causes a `RespError`. */
+export async function greet(client: RespClient, clusterId: string, login: Login): Promise<void> {
+  await logIn(client, login);
+  const [, node] = await Promise.all([
+    client.command('CLIENT', 'ERRORS', 'CODES'),
+    // Every user may ask this.
+    client.command('CLIENT', 'NODE'),
+  ]);
+  if (!Array.isArray(node) || String(node[1]) !== clusterId)
+    throw new Unfit('the node belongs to another cluster');
+}
+
+export class NodeLink {
+  readonly #options: NodeLinkOptions;
+  #reads: RespClient | undefined;
+  #writes: RespClient | undefined;
+  #isConnecting = false;
+  #isClosed = false;
+  #nextTryMs = 0;
+  #pauseMs = FIRST_PAUSE_MS;
+
+  constructor(options: NodeLinkOptions) {
+    this.#options = options;
+  }
+
+  /** Returns a usable connection, or undefined if there is none. In that case it reconnects, unless it is backing off. */
+  connection(isWrite: boolean, nowMs: number): RespClient | undefined {
+    const client = isWrite ? this.#writes : this.#reads;
+    if (client?.usable === true) return client;
+    if (!this.#isConnecting && nowMs >= this.#nextTryMs) void this.#connect();
+    return undefined;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#reads?.close();
+    this.#writes?.close();
+  }
+
+  /** Closes the connections once all pending requests are answered. */
+  end(): void {
+    this.#isClosed = true;
+    this.#reads?.end();
+    this.#writes?.end();
+  }
+
+  async #connect(): Promise<void> {
+    this.#isConnecting = true;
+    let pauseMs = this.#pauseMs;
+    this.#pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2);
+    for (const address of this.#options.addresses) {
+      try {
+        if (this.#reads?.usable !== true) this.#reads = await this.#open(address);
+        if (this.#writes?.usable !== true) this.#writes = await this.#open(address);
+        this.#pauseMs = FIRST_PAUSE_MS;
+        break;
+      } catch (error) {
+        // Calls go over HTTP meanwhile, which reports what is wrong.
+        if (error instanceof Unfit || error instanceof RespError) pauseMs = UNFIT_PAUSE_MS;
+      }
+    }
+    this.#nextTryMs = performance.now() + pauseMs;
+    this.#isConnecting = false;
+    if (this.#isClosed) this.close();
+  }
+
+  async #open(address: HostAndPort): Promise<RespClient> {
+    const { clusterId, login, silenceMs } = this.#options;
+    const client = await RespClient.connect({
+      ...address,
+      tls: login.tls,
+      timeoutMs: silenceMs,
+      holdsProcess: false,
+    });
+    try {
+      await greet(client, clusterId, login);
+      return client;
+    } catch (error) {
+      client.close();
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,133 @@
+/** One-off HTTP requests to a single node, without retries or failover. */
+import { formatAddress } from '../../base/address.js';
+import { QuoinError } from '../../base/errors.js';
+import type { JsonObject } from '../../base/json-values.js';
+import { type NodeAddress, parseNodeUrl } from '../discovery/node-choice.js';
+import { linkSignals } from '../signals.js';
+import { errorIn, jsonObjectOf, NO_NODE } from './http-errors.js';
+import {
+  createAgent,
+  exchange,
+  type HttpAnswer,
+  type HttpRequest,
+  NoAnswer,
+  unreachable,
+} from './http-exchange.js';
+import { type Login, loginHeaders, NOBODY } from './login.js';
+import { redirectOf } from './proxy-redirects.js';
+import { httpScheme } from './tls.js';
+
+export function jsonOf(answer: HttpAnswer, url: string): JsonObject {
+  if (answer.status >= 300) throw errorIn(answer, url);
+  const json = answer.body.length === 0 ? {} : jsonObjectOf(answer.body);
+  if (json === undefined)
+    throw new QuoinError('PROTOCOL_ERROR', `${url} answered something other than JSON`, { remedy: NO_NODE });
+  return json;
+}
+
+interface AskOptions {
+  readonly login?: Login;
+  /** Aborts the request. */
+  readonly signal?: AbortSignal;
+}
+
+interface Answered {
+  /** The node that responded. It differs from the requested address when that belongs to a proxy. */
+  readonly node: NodeAddress;
+  readonly json: JsonObject;
+}
+
+/**
+ * Sends one GET request to one server on a dedicated connection. Rejects with `NoAnswer` if there is no response. `signal` aborts
+ * the request.
+ */
+export async function getOnce(
+  node: NodeAddress,
+  path: string,
+  login: Login,
+  timeoutMs: number,
+  signal = AbortSignal.timeout(timeoutMs),
+): Promise<HttpAnswer> {
+  const agent = createAgent(login.tls);
+  const request: HttpRequest = { method: 'GET', path, headers: loginHeaders(login), body: undefined };
+  try {
+    return await exchange(agent, node, request, timeoutMs, signal);
+  } finally {
+    agent?.destroy();
+  }
+}
+
+async function ask(
+  address: string,
+  path: string,
+  timeoutMs: number,
+  { login = NOBODY, signal }: AskOptions,
+): Promise<Answered> {
+  let node = parseNodeUrl(`${httpScheme(login.tls)}://${address}`);
+  const ending = new AbortController();
+  const unlink = linkSignals(ending, [AbortSignal.timeout(timeoutMs), signal]);
+  try {
+    let answer = await getOnce(node, path, login, timeoutMs, ending.signal);
+    const coordinator = redirectOf(node, answer);
+    if (coordinator !== undefined) {
+      node = coordinator;
+      answer = await getOnce(node, path, login, timeoutMs, ending.signal);
+    }
+    return { node, json: jsonOf(answer, node.url) };
+  } catch (error) {
+    if (!(error instanceof NoAnswer)) throw error;
+    throw unreachable(node, error);
+  } finally {
+    unlink();
+  }
+}
+
+/** Sends one request to one node. `address` is the `host:port` of its HTTP server or of a proxy. */
+export async function askNode(
+  address: string,
+  path: string,
+  timeoutMs: number,
+  options: AskOptions = {},
+): Promise<JsonObject> {
+  return (await ask(address, path, timeoutMs, options)).json;
+}
+
+export interface NodeSearch {
+  /** Candidate `host:port` addresses of a node's HTTP server, most likely first. */
+  readonly addresses: readonly string[];
+  /** Nodes of other clusters are skipped. Undefined if the cluster is not known. */
+  readonly clusterId?: string | undefined;
+  readonly login: Login;
+  readonly searchMs: number;
+}
+
+export interface FoundNode {
+  /** `host:port` of the HTTP server that has answered. */
+  readonly address: string;
+  /** Its response to `GET /v1/cluster`. */
+  readonly map: JsonObject;
+}
+
+/** Asks all addresses at once. Rejects with the error of the first address when none leads to the cluster. */
+export async function findNode(
+  { addresses, clusterId, login, searchMs }: NodeSearch,
+  ending?: AbortSignal,
+): Promise<FoundNode> {
+  const found = new AbortController();
+  const unlink = linkSignals(found, [ending]);
+  const { signal } = found;
+  const attempts = addresses.map(async (address) => {
+    const { node, json: map } = await ask(address, '/v1/cluster', searchMs, { login, signal });
+    if (clusterId !== undefined && typeof map.id === 'string' && map.id !== clusterId)
+      throw new QuoinError('UNREACHABLE', `${address} belongs to another cluster`);
+    return { address: formatAddress(node.host, node.port), map };
+  });
+  try {
+    return await Promise.any(attempts);
+  } catch (error) {
+    throw error instanceof AggregateError ? error.errors[0] : error;
+  } finally {
+    unlink();
+    found.abort();
+  }
+}

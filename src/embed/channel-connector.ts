@@ -1,0 +1,59 @@
+/**
+ * Opens the pub/sub connection for the handles of embedded nodes: to the first running node, with the credentials that each node
+ * stores in its directory.
+ */
+import { readFileSync } from 'node:fs';
+import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../api/access/local-login.js';
+import { splitAddress } from '../base/address.js';
+import { QuoinError } from '../base/errors.js';
+import type { ChannelPlaces } from '../client/channels/connector.js';
+import { logIn } from '../client/transport/login.js';
+import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
+import type { NodeConfiguration } from '../server/configuration/types.js';
+import type { EmbeddedNode } from './embedded-node.js';
+
+/** The timeout for connecting, and for each reply. */
+const SILENCE_MS = 4000;
+
+export class EmbeddedPlaces implements ChannelPlaces {
+  readonly #nodes: readonly Pick<EmbeddedNode, 'running' | 'dataDir'>[];
+  readonly #security: NodeConfiguration['security'];
+
+  /** `security` is the security configuration that all the nodes share. */
+  constructor(
+    nodes: readonly Pick<EmbeddedNode, 'running' | 'dataDir'>[],
+    security: NodeConfiguration['security'],
+  ) {
+    this.#nodes = nodes;
+    this.#security = security;
+  }
+
+  async connect(listener: MessageListener): Promise<RespClient> {
+    const node = this.#nodes.find(({ running }) => running);
+    if (node === undefined) throw new QuoinError('CLOSED', 'no node runs');
+    const { address, isEncrypted, password } = readLocalAccess(node.dataDir);
+    const client = await RespClient.connect({
+      ...splitAddress(address),
+      tls: isEncrypted ? this.#tls() : undefined,
+      timeoutMs: SILENCE_MS,
+      holdsProcess: false,
+      listener,
+    });
+    try {
+      await logIn(client, { username: LOCAL_ADMINISTRATOR, password });
+      await client.command('CLIENT', 'ERRORS', 'CODES');
+      await client.command('HELLO', '3');
+      return client;
+    } catch (error) {
+      client.close();
+      throw error;
+    }
+  }
+
+  /** The node's certificate need not contain the local address, so it is not verified. Nodes may require a client certificate. */
+  #tls() {
+    const files = this.#security?.tls;
+    const own = files && { cert: readFileSync(files.cert), key: readFileSync(files.key) };
+    return { ...own, rejectUnauthorized: false };
+  }
+}
