@@ -11,7 +11,7 @@ import {
   isCollectionType,
   type Pair,
   readElementPage,
-} from '../api/element-pages.js';
+} from '../api/operations/element-pages.js';
 import { asError, type ErrorCode, QuoinError } from '../base/errors.js';
 import { visibleLine } from '../base/visible-text.js';
 import type { Output } from './io.js';

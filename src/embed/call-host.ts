@@ -5,15 +5,21 @@
  * Invariants: every call is answered once; no error here reaches the node while it completes a request.
  */
 
-import { changedKeys } from '../api/changed-keys.js';
-import { collectionCallOf, plainReplyOf } from '../api/collection-call.js';
-import { awaitTurn } from '../api/collection-turn.js';
-import { encodeExpiringIncrement, findSum } from '../api/expiring-counter.js';
-import { refusalOfToken, submitUnder } from '../api/fenced-writes.js';
-import { errorOfReply } from '../api/gateway.js';
-import { LockQueue } from '../api/lock-queue.js';
-import { refusalOfReplicas } from '../api/quorum-choice.js';
-import { EventStream, eventsOnce } from '../api/watching.js';
+import { waitUntilReady as awaitTurn } from '../api/operations/blocking.js';
+import { pollChangedKeys as changedKeys } from '../api/operations/changed-keys.js';
+import {
+  parseCollectionCall as collectionCallOf,
+  toPlainReply as plainReplyOf,
+} from '../api/operations/collection-call.js';
+import { checkReplicaCount as refusalOfReplicas } from '../api/operations/consistency.js';
+import { encodeExpiringIncrement, unwrapSum as findSum } from '../api/operations/counters.js';
+import {
+  checkFencingSupport as refusalOfToken,
+  submitFenced as submitUnder,
+} from '../api/operations/fencing.js';
+import { toQuoinError as errorOfReply } from '../api/operations/gateway.js';
+import { LockQueue } from '../api/operations/locks.js';
+import { EventStream, pollEvents as eventsOnce } from '../api/operations/watch.js';
 import type { QuorumChoice, Request } from '../replication/request.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
 import type { NodeServer } from '../server/types.js';

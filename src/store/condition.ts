@@ -13,6 +13,13 @@ const BAD_CONDITION = ErrorReply.of('WRONG_ARGUMENTS', 'condition is not any, ab
 
 export type Condition = 'any' | 'absent' | 'present' | number;
 
+/** The condition of an unconditional write. */
+export const ANY_VERSION = Buffer.from('any');
+
+export function encodeCondition(condition: Condition): Buffer {
+  return condition === 'any' ? ANY_VERSION : Buffer.from(String(condition));
+}
+
 export function parseCondition(text: Buffer): Condition | ErrorReply {
   const word = text.toString('latin1');
   if (word === 'any' || word === 'absent' || word === 'present') return word;

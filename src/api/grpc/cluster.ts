@@ -7,9 +7,9 @@ import type { PlannedTransfer } from '../../placement/moves.js';
 import { MEASURES } from '../../server/rebalancing/types.js';
 import type { NodeServer } from '../../server/types.js';
 import { ANY_USER } from '../access/needs.js';
-import { codeOfPhase } from '../gateway.js';
 import { lagOf } from '../http/routes/cluster.js';
 import { reshard, type ShardsView, shardsSeenBy } from '../http/routes/shards.js';
+import { toPhaseErrorCode } from '../operations/gateway.js';
 
 import { type GrpcMethods, unary } from './method.js';
 
@@ -107,7 +107,7 @@ const shardsMessage = ({ shards, isResharding }: ShardsView): Message => ({
 function planMessage(node: NodeServer, { add, addLog, remove }: PlanRequest): Message {
   const map = node.status.map();
   const { phase, reason } = node.status.state();
-  if (map === undefined) throw new QuoinError(codeOfPhase(phase), reason);
+  if (map === undefined) throw new QuoinError(toPhaseErrorCode(phase), reason);
   const plan = planMembership(map, { add: add.map(withWeight), addLog: addLog.map(withWeight), remove });
   const { slots, movedSlotCount, members, loggers } = plan;
   return { moves: slots.map(transferMessage), movedSlots: movedSlotCount, members, loggers };

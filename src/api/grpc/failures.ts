@@ -10,7 +10,7 @@ import { Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
 import { asError, ERRORS, type ErrorCode, QuoinError } from '../../base/errors.js';
 import { ErrorReply } from '../../store/reply.js';
-import { errorOfReply } from '../gateway.js';
+import { toQuoinError } from '../operations/gateway.js';
 import type { ErrorMessage } from './messages.js';
 
 const OF_HTTP_STATUS: Readonly<Record<number, status>> = {
@@ -66,7 +66,7 @@ function detailsOf(code: ErrorCode, message: string, remedy: string): Buffer {
 
 function quoinErrorOf(error: unknown): QuoinError {
   if (error instanceof QuoinError) return error;
-  if (error instanceof ErrorReply) return errorOfReply(error);
+  if (error instanceof ErrorReply) return toQuoinError(error);
   return new QuoinError('INTERNAL', asError(error).message);
 }
 

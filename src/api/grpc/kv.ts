@@ -1,16 +1,15 @@
 /** `KV`: calls on one key, batches, lists of keys (`lists.ts`), watches (`watch.ts`), and sessions (`session.ts`). */
 import type { ServerDuplexStream, ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
-import { placesOf } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Completion } from '../../replication/request.js';
+import { ANY_VERSION } from '../../store/condition.js';
 import { replicationOf } from '../../store/replication/index.js';
-import { NullArray, type Reply } from '../../store/reply.js';
-import { encodeTransaction, type WatchedKey } from '../../store/transaction.js';
 import type { BucketDescription } from '../../store/types.js';
 import { EACH_OPERATION } from '../access/needs.js';
-import { refusalOfToken } from '../fenced-writes.js';
-import { errorOfReply, submit, unexpectedReply } from '../gateway.js';
+import { commitSteps } from '../operations/commit.js';
+import { checkFencingSupport } from '../operations/fencing.js';
+import { startCommand, toQuoinError } from '../operations/gateway.js';
 import { serviceError, serviceErrorOf } from './failures.js';
 import type { GrpcGateway } from './gateway.js';
 import { range, scan } from './lists.js';
@@ -29,11 +28,9 @@ import type {
   SessionRequest,
 } from './messages.js';
 import { type GrpcMethods, stream, unary } from './method.js';
-import { bucketOf, resultOf, type StoreCall, storeCallOf, submitCall, tokenIn } from './operations.js';
+import { bucketOf, resultOf, type StoreCall, storeCallOf, tokenIn } from './operations.js';
 import { SessionStream } from './session.js';
 import { watch } from './watch.js';
-
-const ANY = Buffer.from('any');
 
 /**
  * Builds the store call for an operation outside a session. Rejects `new_version`, because without a session a retried write
@@ -61,7 +58,7 @@ function answer<R>(
         else callback(null, pick(result));
       },
     };
-    submitCall(gateway, call, { completion, ordered: false, session: undefined });
+    startCommand(gateway.node, call.bucket, call, call, completion);
   } catch (error) {
     callback(serviceErrorOf(error));
   }
@@ -69,10 +66,8 @@ function answer<R>(
 
 function resultOfBatch(gateway: GrpcGateway, call: StoreCall): Promise<Result> {
   return new Promise((resolve) =>
-    submitCall(gateway, call, {
-      completion: { complete: (reply) => resolve(resultOf(call.definition, reply)) },
-      ordered: false,
-      session: undefined,
+    startCommand(gateway.node, call.bucket, call, call, {
+      complete: (reply) => resolve(resultOf(call.definition, reply)),
     }),
   );
 }
@@ -84,34 +79,27 @@ async function atOnce(
   calls: readonly StoreCall[],
   token: number | undefined,
 ): Promise<readonly Result[]> {
-  const firstKey = calls[0]!.args[0]!;
-  const places = placesOf(bucket);
-  const slot = places.slotOf(firstKey);
-  const stray = calls.findIndex(({ args }) => places.slotOf(args[0]!) !== slot);
-  if (stray > 0)
-    throw new QuoinError('CROSS_SLOT', `the keys of operations 0 and ${stray} lie in different slots`);
-  const watched: WatchedKey[] = [];
-  const commands = calls.map(({ definition, args, ifVersion }) => {
-    if (ifVersion === undefined) return { bucketId: bucket.id, definition, args };
-    watched.push({ bucketId: bucket.id, key: args[0]!, version: ifVersion });
-    // The condition is the last argument. In a batch it applies to all operations.
-    return { bucketId: bucket.id, definition, args: [...args.slice(0, -1), ANY] };
+  const steps = calls.map(({ definition, args, ifVersion }) => ({
+    key: args[0]!,
+    version: ifVersion,
+    // A write's last argument is its condition. In a batch it applies to all operations, so the step has it instead.
+    commands: [{ definition, args: ifVersion === undefined ? args : [...args.slice(0, -1), ANY_VERSION] }],
+  }));
+  const replies = await commitSteps(gateway, bucket, steps, {
+    token,
+    describeCrossSlot: (index) => `the keys of operations 0 and ${index} lie in different slots`,
   });
-  const transaction = encodeTransaction(firstKey, watched, commands, token);
-  const reply = await submit(gateway, 'quoin.exec', bucket, transaction);
-  if (reply instanceof NullArray)
+  if (replies === undefined)
     throw new QuoinError('CONDITION_FAILED', 'a key is not at the version asked for; nothing was done');
-  const replies: readonly Reply[] | undefined = Array.isArray(reply) ? reply : undefined;
-  if (replies?.length !== calls.length) throw unexpectedReply('quoin.exec');
-  return calls.map(({ definition }, index) => resultOf(definition, replies[index]!));
+  return calls.map(({ definition }, index) => resultOf(definition, replies[index]![0]!));
 }
 
 async function batch(gateway: GrpcGateway, request: BatchRequest): Promise<BatchReply> {
   const { operations } = request;
   const bucket = bucketOf(gateway, request.bucket);
   const token = tokenIn(request.token);
-  const refusal = token === undefined ? undefined : refusalOfToken(bucket);
-  if (refusal !== undefined) throw errorOfReply(refusal);
+  const refusal = token === undefined ? undefined : checkFencingSupport(bucket);
+  if (refusal !== undefined) throw toQuoinError(refusal);
   if (operations.length > LIMITS.maxPostedOperations)
     throw new QuoinError(
       'REQUEST_TOO_LARGE',

@@ -5,15 +5,13 @@
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
 import { rangeOf, restOfRange } from '../../base/key-range.js';
-import { readEntries } from '../entries.js';
-import { submit, unexpectedReply } from '../gateway.js';
+import { isListCursor, readKeyPage, readRangePage } from '../operations/listing.js';
 import type { GrpcGateway } from './gateway.js';
 import type { RangeReply, RangeRequest, ScanReply, ScanRequest } from './messages.js';
 import { bucketOf, bytesOf, consistencyOf, wholeNumber } from './operations.js';
 
 /** Greatest number of keys in one reply; there are fewer when they are large (`LIMITS.maxKeyPageBytes`). */
 const PAGE_KEYS = 1000;
-const FIRST_CURSOR = '0';
 
 /** Resolves when the client can take more, or has disconnected. */
 export function untilRoom<Request, Reply>(call: ServerWritableStream<Request, Reply>): Promise<void> {
@@ -37,22 +35,16 @@ export async function scan(
   const guard = gateway.guard([{ right: 'scan', bucket: bucket.name }]);
   const consistency = consistencyOf(request.consistency, bucket);
   const prefix = bytesOf(request.prefix);
-  const limit = Buffer.from(String(PAGE_KEYS));
-  let cursor = request.cursor || FIRST_CURSOR;
-  if (!/^\d{1,16}$/.test(cursor))
+  let cursor = request.cursor || undefined;
+  if (cursor !== undefined && !isListCursor(cursor))
     throw new QuoinError('WRONG_ARGUMENTS', 'cursor must be one that a reply to Scan had');
   do {
-    const args = [Buffer.from(cursor), prefix, limit];
-    const page = await submit(gateway, 'quoin.list', bucket, args, { consistency });
+    const page = await readKeyPage(gateway, bucket, { cursor, prefix, limit: PAGE_KEYS }, { consistency });
     guard.check();
-    const [next, keys] = (Array.isArray(page) ? page : []) as readonly unknown[];
-    if (!Array.isArray(keys) || (!Buffer.isBuffer(next) && typeof next !== 'string'))
-      throw unexpectedReply('quoin.list');
-    cursor = next.toString();
-    const isLast = cursor === FIRST_CURSOR;
-    if (keys.length === 0 && !isLast) continue;
-    if (!call.write({ keys: keys as readonly Buffer[], cursor: isLast ? '' : cursor })) await untilRoom(call);
-  } while (cursor !== FIRST_CURSOR && !call.cancelled);
+    cursor = page.cursor;
+    if (page.keys.length === 0 && cursor !== undefined) continue;
+    if (!call.write({ keys: page.keys, cursor: cursor ?? '' })) await untilRoom(call);
+  } while (cursor !== undefined && !call.cancelled);
 }
 
 export async function range(
@@ -68,16 +60,12 @@ export async function range(
   let left = wholeNumber('limit', request.limit) || Number.POSITIVE_INFINITY;
   let rest = rangeOf({ from, to, prefix });
   for (;;) {
-    const query = {
-      token: 0,
-      range: rest,
-      isReverse,
-      limit: Math.min(left, PAGE_KEYS),
-      withValues: !keysOnly,
-    };
-    const { entries, next } = await readEntries(gateway, bucket, query, { consistency });
-    guard.check();
-    if (!keysOnly) for (const { key } of entries) gateway.check({ right: 'get', bucket: bucket.name, key });
+    const query = { range: rest, isReverse, limit: Math.min(left, PAGE_KEYS), withValues: !keysOnly };
+    const { entries, next } = await readRangePage(gateway, bucket, query, {
+      consistency,
+      guard,
+      authorize: (need) => gateway.check(need),
+    });
     left -= entries.length;
     const hasRoom = entries.length === 0 || call.write({ entries });
     if (next === undefined || left === 0 || call.cancelled) return;

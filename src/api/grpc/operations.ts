@@ -3,34 +3,27 @@
  * has the same result in each.
  */
 import { QuoinError } from '../../base/errors.js';
-import type { QuorumChoice, ReadConsistency, Request } from '../../replication/request.js';
+import type { QuorumChoice, ReadConsistency } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { quoinDelete } from '../../store/commands/quoin-delete.js';
 import { quoinGet } from '../../store/commands/quoin-get.js';
-import { quoinPut } from '../../store/commands/quoin-put.js';
-import { replicationOf } from '../../store/replication/index.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
-import { submitUnder } from '../fenced-writes.js';
+import { checkConsistencySupport, chooseQuorum } from '../operations/consistency.js';
 import {
-  bucketNamed,
-  checkKey,
-  checkValue,
-  errorOfReply,
-  isVersion,
-  storedValue,
+  type PreparedCommand,
+  requireBucket,
   unexpectedReply,
-} from '../gateway.js';
-import { refusalOfReplicas } from '../quorum-choice.js';
+  validateCommand,
+} from '../operations/gateway.js';
+import { buildDelete, buildGet, buildPut, decodeStoredValue, isVersion } from '../operations/keys.js';
 import { errorMessageOf } from './failures.js';
 import type { GrpcGateway } from './gateway.js';
 import type { DeleteRequest, InsertRequest, Operation, Result } from './messages.js';
 
 /** An operation as a command of the store. */
-export interface StoreCall {
-  readonly definition: CommandDefinition;
+export interface StoreCall extends PreparedCommand {
   readonly bucket: BucketDescription;
-  readonly args: readonly Buffer[];
   readonly consistency: ReadConsistency;
   readonly quorum: QuorumChoice | undefined;
   /** The version that the key must have, or 0 if the key must be absent. The condition is also encoded in `args`. */
@@ -42,9 +35,6 @@ export interface StoreCall {
 }
 
 const EMPTY = Buffer.alloc(0);
-const ANY = Buffer.from('any');
-const ABSENT = Buffer.from('absent');
-const OWN_TTL = Buffer.from('-1');
 const CONSISTENCIES: readonly ReadConsistency[] = ['linearizable', 'follower', 'stale'];
 
 /** Returns a bytes field as a Buffer. The codec decodes an omitted field as an empty array. */
@@ -57,44 +47,21 @@ export function wholeNumber(name: string, value: number): number {
 
 /** An empty name stands for the default bucket. */
 export function bucketOf(gateway: GrpcGateway, name: string): BucketDescription {
-  return bucketNamed(gateway, name === '' ? 'default' : name);
+  return requireBucket(gateway, name === '' ? 'default' : name);
 }
 
 export function consistencyOf(value: number, bucket: BucketDescription): ReadConsistency {
   if (value === 0) return 'linearizable';
   const consistency = CONSISTENCIES[value];
   if (consistency === undefined) throw new QuoinError('WRONG_ARGUMENTS', `consistency has no value ${value}`);
-  if (!replicationOf(bucket).linearizable)
-    throw new QuoinError(
-      'WRONG_ARGUMENTS',
-      `consistency is for linearizable buckets; in '${bucket.name}' r says how many replicas answer`,
-    );
+  checkConsistencySupport(bucket);
   return consistency;
 }
 
-function quorumOf(name: 'r' | 'w', replicas: number | undefined, bucket: BucketDescription) {
-  if (replicas === undefined) return undefined;
-  const refusal = refusalOfReplicas(name, replicas, bucket);
-  if (refusal !== undefined) throw new QuoinError('WRONG_ARGUMENTS', refusal);
-  return { [name]: replicas };
-}
-
-function versionCondition(ifVersion: number | undefined): Buffer | undefined {
-  if (ifVersion === undefined) return undefined;
+function parseIfVersion(ifVersion: number | undefined): number | undefined {
   if (ifVersion === 0)
     throw new QuoinError('WRONG_ARGUMENTS', 'if_version must be the version of a key, which is above 0');
-  return Buffer.from(String(wholeNumber('if_version', ifVersion)));
-}
-
-function insertArguments(gateway: GrpcGateway, request: InsertRequest): Buffer[] {
-  const { key, value, ttlMs, ifAbsent, ifVersion } = request;
-  const condition = versionCondition(ifVersion) ?? (ifAbsent === true ? ABSENT : ANY);
-  return [
-    checkKey(gateway, bytesOf(key)),
-    checkValue(gateway, bytesOf(value)),
-    ttlMs === undefined ? OWN_TTL : Buffer.from(String(wholeNumber('ttl_ms', ttlMs))),
-    condition,
-  ];
+  return ifVersion === undefined ? undefined : wholeNumber('if_version', ifVersion);
 }
 
 /** Parses a fencing token field, in which 0 means no token. */
@@ -103,20 +70,18 @@ export function tokenIn(token: number): number | undefined {
 }
 
 function writeCall(
-  definition: CommandDefinition,
+  command: PreparedCommand,
   bucket: BucketDescription,
   { w, newVersion, token }: InsertRequest | DeleteRequest,
-  args: readonly Buffer[],
   ifVersion: number | undefined,
 ): StoreCall {
-  const refusal = definition.validate?.(args);
-  if (refusal !== undefined) throw errorOfReply(refusal);
+  validateCommand(command);
   return {
-    definition,
+    definition: command.definition,
     bucket,
-    args,
+    args: command.args,
     consistency: 'linearizable',
-    quorum: quorumOf('w', w, bucket),
+    quorum: chooseQuorum(bucket, undefined, w),
     ifVersion,
     newVersion: wholeNumber('new_version', newVersion),
     token: tokenIn(token),
@@ -131,14 +96,15 @@ export function storeCallOf(gateway: GrpcGateway, operation: Operation, defaultB
   const { get, insert, delete: removal } = operation;
   if (get !== undefined) {
     const bucket = bucketOf(gateway, get.bucket || defaultBucket);
-    const key = checkKey(gateway, bytesOf(get.key));
+    const key = bytesOf(get.key);
+    const { definition, args } = buildGet(gateway, key);
     gateway.check({ right: 'get', bucket: bucket.name, key });
     return {
-      definition: quoinGet,
+      definition,
       bucket,
-      args: [key],
+      args,
       consistency: consistencyOf(get.consistency, bucket),
-      quorum: quorumOf('r', get.r, bucket),
+      quorum: chooseQuorum(bucket, get.r, undefined),
       ifVersion: undefined,
       newVersion: 0,
       token: undefined,
@@ -146,27 +112,25 @@ export function storeCallOf(gateway: GrpcGateway, operation: Operation, defaultB
   }
   if (insert !== undefined) {
     const bucket = bucketOf(gateway, insert.bucket || defaultBucket);
-    gateway.check({ right: 'set', bucket: bucket.name, key: bytesOf(insert.key) });
-    const ifVersion = insert.ifAbsent === true ? 0 : insert.ifVersion;
-    return writeCall(quoinPut, bucket, insert, insertArguments(gateway, insert), ifVersion);
+    const key = bytesOf(insert.key);
+    gateway.check({ right: 'set', bucket: bucket.name, key });
+    const { ifAbsent, ifVersion, ttlMs } = insert;
+    const command = buildPut(gateway, {
+      key,
+      value: bytesOf(insert.value),
+      condition: parseIfVersion(ifVersion) ?? (ifAbsent === true ? 'absent' : 'any'),
+      ttlMs: ttlMs === undefined ? undefined : wholeNumber('ttl_ms', ttlMs),
+    });
+    return writeCall(command, bucket, insert, ifAbsent === true ? 0 : ifVersion);
   }
   if (removal !== undefined) {
     const bucket = bucketOf(gateway, removal.bucket || defaultBucket);
-    gateway.check({ right: 'del', bucket: bucket.name, key: bytesOf(removal.key) });
-    const args = [checkKey(gateway, bytesOf(removal.key)), versionCondition(removal.ifVersion) ?? ANY];
-    return writeCall(quoinDelete, bucket, removal, args, removal.ifVersion);
+    const key = bytesOf(removal.key);
+    gateway.check({ right: 'del', bucket: bucket.name, key });
+    const condition = parseIfVersion(removal.ifVersion);
+    return writeCall(buildDelete(gateway, { key, condition }), bucket, removal, condition);
   }
   throw new QuoinError('WRONG_ARGUMENTS', 'an operation must be get, insert or delete');
-}
-
-/** Hands a call to the node. */
-export function submitCall(
-  gateway: GrpcGateway,
-  call: StoreCall,
-  rest: Pick<Request, 'completion' | 'ordered' | 'session'>,
-): void {
-  const { definition, bucket, args, consistency, quorum, token } = call;
-  submitUnder(gateway.node, token, { definition, bucket, args, consistency, quorum, ...rest });
 }
 
 const NO_SUCH_KEY = new QuoinError('NOT_FOUND', 'no such key');
@@ -177,7 +141,7 @@ const DELETED: Result = { delete: {} };
 export function resultOf(definition: CommandDefinition, reply: Reply): Result {
   if (reply instanceof ErrorReply) return { error: errorMessageOf(reply) };
   if (definition === quoinGet) {
-    const stored = storedValue(reply);
+    const stored = decodeStoredValue(reply);
     if (stored === undefined) return ABSENT_RESULT;
     const { value, expiresAtMs } = stored;
     const version = Number(stored.version);

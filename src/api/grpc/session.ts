@@ -17,7 +17,7 @@ import type { Completion, QuorumChoice, ReadConsistency, Request } from '../../r
 import type { CommandDefinition } from '../../store/command.js';
 import type { Reply } from '../../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../../store/types.js';
-import { submitUnder } from '../fenced-writes.js';
+import { submitFenced } from '../operations/fencing.js';
 import { errorMessageOf, serviceErrorOf } from './failures.js';
 import type { GrpcGateway } from './gateway.js';
 import type { Operation, Result, SessionReply, SessionRequest } from './messages.js';
@@ -185,7 +185,7 @@ export class SessionStream {
       if (definition.isWrite) this.unansweredWrites++;
       for (const { length } of args) pending.requestBytes += length;
       const operationInFlight = new SessionOperation(call, { ordered, session }, this, pending, index);
-      submitUnder(this.#gateway.node, call.token, operationInFlight);
+      submitFenced(this.#gateway.node, call.token, operationInFlight);
     } catch (error) {
       this.finished(pending, index, { error: errorMessageOf(error) });
     }

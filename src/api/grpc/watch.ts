@@ -2,7 +2,7 @@
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import type { WatchEvent } from '../../server/watches/watch.js';
 import { CHANGE_TYPES } from '../../store/feed/change-history.js';
-import { EventStream, needsOfWatch } from '../watching.js';
+import { EventStream, listWatchNeeds } from '../operations/watch.js';
 import type { GrpcGateway } from './gateway.js';
 import { untilRoom } from './lists.js';
 import type { Change, WatchReply, WatchRequest } from './messages.js';
@@ -30,7 +30,7 @@ export async function watch(
     prefix: bytesOf(request.prefix),
     after: request.after || undefined,
   };
-  const stream = new EventStream(gateway.node, watched, gateway.guard(needsOfWatch(watched)));
+  const stream = new EventStream(gateway.node, watched, gateway.guard(listWatchNeeds(watched)));
   call.on('cancelled', () => stream.close());
   try {
     while (!stream.isClosed) {

@@ -3,9 +3,8 @@ import { QuoinError } from '../../base/errors.js';
 import type { QuorumChoice, ReadConsistency } from '../../replication/request.js';
 import { parseDurationMs } from '../../server/configuration/index.js';
 import { parseCount } from '../../store/arguments.js';
-import { replicationOf } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
-import { refusalOfReplicas } from '../quorum-choice.js';
+import { checkConsistencySupport, chooseQuorum } from '../operations/consistency.js';
 import { about, COUNT, DURATION, oneOf } from './schemas.js';
 import type { Query } from './url.js';
 
@@ -36,11 +35,7 @@ function maxStalenessOf(query: Query): number | undefined {
 /** `?consistency=` and `?maxStaleness=`, in linearizable buckets. */
 export function consistencyOf(query: Query, bucket: BucketDescription): ReadConsistency {
   const text = query.text('consistency');
-  if (text !== undefined && !replicationOf(bucket).linearizable)
-    throw new QuoinError(
-      'WRONG_ARGUMENTS',
-      `consistency is for linearizable buckets; in '${bucket.name}' r says how many replicas answer`,
-    );
+  if (text !== undefined) checkConsistencySupport(bucket);
   const maxStalenessMs = maxStalenessOf(query);
   if (maxStalenessMs !== undefined && text !== 'stale')
     throw new QuoinError('WRONG_ARGUMENTS', 'maxStaleness needs consistency=stale');
@@ -52,16 +47,12 @@ export function consistencyOf(query: Query, bucket: BucketDescription): ReadCons
 
 /** `?r=` and `?w=`: how many replicas must answer a read or have a write, in eventual buckets. */
 export function quorumOf(query: Query, bucket: BucketDescription): QuorumChoice | undefined {
-  const r = replicasOf(query, 'r', bucket);
-  const w = replicasOf(query, 'w', bucket);
-  return r === undefined && w === undefined ? undefined : { r, w };
+  return chooseQuorum(bucket, parseReplicaCount(query, 'r'), parseReplicaCount(query, 'w'));
 }
 
-function replicasOf(query: Query, name: 'r' | 'w', bucket: BucketDescription): number | undefined {
+/** Text that is not a number becomes 0, which `chooseQuorum` rejects. */
+function parseReplicaCount(query: Query, name: 'r' | 'w'): number | undefined {
   const text = query.text(name);
   if (text === undefined) return undefined;
-  const replicas = /^[0-9]{1,3}$/.test(text) ? Number(text) : 0;
-  const refusal = refusalOfReplicas(name, replicas, bucket);
-  if (refusal !== undefined) throw new QuoinError('WRONG_ARGUMENTS', refusal);
-  return replicas;
+  return /^[0-9]{1,3}$/.test(text) ? Number(text) : 0;
 }

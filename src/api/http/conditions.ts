@@ -5,6 +5,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { QuoinError } from '../../base/errors.js';
+import type { Condition } from '../../store/condition.js';
 import type { SessionStamp } from '../../store/types.js';
 import { about, COUNT, TEXT } from './schemas.js';
 
@@ -21,10 +22,10 @@ export function entityTag(version: number | bigint): string {
 }
 
 /** Converts an If-Match header to a condition for the store: `present` or a version. */
-function conditionOfMatch(ifMatch: string): string {
+function conditionOfMatch(ifMatch: string): Condition {
   if (ifMatch === '*') return 'present';
   const version = /^"([1-9]\d{0,15})"$/.exec(ifMatch)?.[1];
-  if (version !== undefined) return version;
+  if (version !== undefined) return Number(version);
   // A weak tag, or one that is not a version, matches nothing.
   if (/^(W\/)?"[^"]*"$/.test(ifMatch))
     throw new QuoinError('CONDITION_FAILED', `the key is not at version ${ifMatch}`);
@@ -32,7 +33,7 @@ function conditionOfMatch(ifMatch: string): string {
 }
 
 /** The condition under which a write takes place. Throws CONDITION_FAILED when it can never hold. */
-export function writeCondition(headers: IncomingHttpHeaders): string {
+export function writeCondition(headers: IncomingHttpHeaders): Condition {
   const ifMatch = headers['if-match']?.trim();
   const ifNoneMatch = headers['if-none-match']?.trim();
   if (ifMatch !== undefined && ifNoneMatch !== undefined)

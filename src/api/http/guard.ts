@@ -7,7 +7,7 @@ import { ONE_KEY } from '../../store/shapes.js';
 import { type Caller, checkRights, type OperationNeed } from '../access/access-control.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION, isAudited } from '../access/needs.js';
 import type { ConnectionPlaces } from '../connection-places.js';
-import type { Gateway } from '../gateway.js';
+import type { Gateway } from '../operations/gateway.js';
 import { corsHeaders, type OriginRules, refuseForeignName, refuseForeignPage } from './origins.js';
 import { type HttpCall, queryOf, type Route } from './route.js';
 import { keyOfTarget } from './url.js';

@@ -5,37 +5,37 @@
 import { QuoinError } from '../../base/errors.js';
 import type { JsonObject } from '../../base/json-values.js';
 import { nearest } from '../../base/suggestion.js';
-import type { CommandDefinition } from '../../store/command.js';
 import { exists } from '../../store/commands/exists.js';
 import { getdel } from '../../store/commands/getdel.js';
 import { incrby } from '../../store/commands/incrby.js';
-import { persist } from '../../store/commands/persist.js';
-import { pexpire } from '../../store/commands/pexpire.js';
-import { quoinDelete } from '../../store/commands/quoin-delete.js';
-import { quoinGet } from '../../store/commands/quoin-get.js';
-import { quoinPut } from '../../store/commands/quoin-put.js';
 import { quoinVersion } from '../../store/commands/quoin-version.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
-import type { QueuedCommand } from '../../store/transaction.js';
-import type { BucketDescription } from '../../store/types.js';
-import { createCounter } from '../expiring-counter.js';
+import type { CommitStep } from '../operations/commit.js';
+import { buildCounterCreation } from '../operations/counters.js';
 import {
   checkKey,
-  checkValue,
-  errorOfReply,
   type Gateway,
-  isVersion,
-  storedValue,
+  type PreparedCommand,
+  toQuoinError,
   unexpectedReply,
-} from '../gateway.js';
+} from '../operations/gateway.js';
+import {
+  buildDelete,
+  buildGet,
+  buildPut,
+  buildTouch,
+  decodeStoredValue,
+  isVersion,
+} from '../operations/keys.js';
 import { isObject, jsonBytes } from './json.js';
-import { ttlArgument } from './routes/kv.js';
+import { parseTtlMs } from './routes/kv.js';
 
 /** An operation's position in the list (for error messages) and its fields, as passed to `OperationKind`. */
 interface Item {
   readonly place: string;
   readonly fields: JsonObject;
   readonly gateway: Gateway;
+  readonly key: Buffer;
 }
 
 interface OperationKind {
@@ -43,27 +43,14 @@ interface OperationKind {
   readonly fields: readonly string[];
   /** The right that it needs. */
   readonly right: string;
-  /** Returns the command and the arguments that follow the key. */
-  commandOf(item: Item): readonly [CommandDefinition, ...Buffer[]];
+  commandOf(item: Item): PreparedCommand;
   resultOf(reply: Reply | undefined): JsonObject;
 }
 
-export interface Operation {
+/** The reply of the last of its commands is the operation's result. */
+export interface Operation extends CommitStep {
   readonly kind: OperationKind;
-  readonly key: Buffer;
-  readonly command: {
-    readonly bucketId: number;
-    readonly definition: CommandDefinition;
-    readonly args: readonly Buffer[];
-  };
-  /** Runs before `command`, and has no result of its own. */
-  readonly preparation: QueuedCommand | undefined;
-  /** The version that the key must have, or 0 if the key must be absent. */
-  readonly version: number | undefined;
 }
-
-const ANY = Buffer.from('any');
-const NEVER = '0';
 
 function wrong(place: string, message: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', `${place}: ${message}`);
@@ -77,19 +64,19 @@ export function bytesOf(value: unknown, place: string): Buffer {
   throw wrong(place, 'must be a text or {"base64": "..."}');
 }
 
-function ttlOf({ fields: { ttl }, place }: Item): Buffer {
+function ttlOf({ fields: { ttl }, place }: Item): number | undefined {
   if (ttl !== undefined && typeof ttl !== 'string')
     throw wrong(`${place}.ttl`, 'must be a text such as "30s"');
-  return ttlArgument(ttl);
+  return parseTtlMs(ttl);
 }
 
 const KINDS: Readonly<Record<string, OperationKind>> = {
   get: {
     fields: [],
     right: 'get',
-    commandOf: () => [quoinGet],
+    commandOf: ({ gateway, key }) => buildGet(gateway, key),
     resultOf(reply) {
-      const stored = storedValue(reply);
+      const stored = decodeStoredValue(reply);
       return stored === undefined
         ? { found: false }
         : { found: true, value: jsonBytes(stored.value), version: String(stored.version) };
@@ -98,21 +85,21 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   has: {
     fields: [],
     right: 'exists',
-    commandOf: () => [exists],
+    commandOf: ({ key }) => ({ definition: exists, args: [key] }),
     resultOf: (reply) => ({ found: reply === 1 }),
   },
   check: {
     fields: ['ifAbsent', 'ifVersion'],
     right: 'exists',
-    commandOf: () => [quoinVersion],
+    commandOf: ({ key }) => ({ definition: quoinVersion, args: [key] }),
     resultOf: (reply) => ({ found: reply !== 0 }),
   },
   put: {
     fields: ['value', 'ttl', 'ifAbsent', 'ifVersion'],
     right: 'set',
     commandOf(item) {
-      const value = checkValue(item.gateway, bytesOf(item.fields.value, `${item.place}.value`));
-      return [quoinPut, value, ttlOf(item), ANY];
+      const value = bytesOf(item.fields.value, `${item.place}.value`);
+      return buildPut(item.gateway, { key: item.key, value, ttlMs: ttlOf(item) });
     },
     resultOf(reply) {
       if (!isVersion(reply)) throw unexpectedReply('quoin.put');
@@ -122,22 +109,22 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   delete: {
     fields: ['ifVersion'],
     right: 'del',
-    commandOf: () => [quoinDelete, ANY],
+    commandOf: ({ gateway, key }) => buildDelete(gateway, { key }),
     resultOf: (reply) => ({ deleted: reply === 1 }),
   },
   take: {
     fields: ['ifVersion'],
     right: 'getdel',
-    commandOf: () => [getdel],
+    commandOf: ({ key }) => ({ definition: getdel, args: [key] }),
     resultOf: (reply) =>
       Buffer.isBuffer(reply) ? { found: true, value: jsonBytes(reply) } : { found: false },
   },
   increment: {
     fields: ['by', 'ttl', 'ifAbsent', 'ifVersion'],
     right: 'incrby',
-    commandOf({ fields: { by = 1 }, place }) {
+    commandOf({ fields: { by = 1 }, place, key }) {
       if (!Number.isSafeInteger(by)) throw wrong(`${place}.by`, 'must be a whole number');
-      return [incrby, Buffer.from(String(by))];
+      return { definition: incrby, args: [key, Buffer.from(String(by))] };
     },
     resultOf(reply) {
       if (!isVersion(reply)) throw unexpectedReply('incrby');
@@ -149,8 +136,7 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
     right: 'pexpire',
     commandOf(item) {
       if (item.fields.ttl === undefined) throw wrong(`${item.place}.ttl`, 'is missing');
-      const ttl = ttlOf(item);
-      return ttl.toString() === NEVER ? [persist] : [pexpire, ttl];
+      return buildTouch(item.key, Buffer.from(String(ttlOf(item))));
     },
     resultOf: (reply) => ({ changed: reply === 1 }),
   },
@@ -170,12 +156,7 @@ function conditionOf({ ifAbsent, ifVersion }: JsonObject, place: string): number
 }
 
 /** Throws WRONG_ARGUMENTS, KEY_TOO_LARGE or VALUE_TOO_LARGE. */
-export function parseOperation(
-  gateway: Gateway,
-  bucket: BucketDescription,
-  fields: unknown,
-  index: number,
-): Operation {
+export function parseOperation(gateway: Gateway, fields: unknown, index: number): Operation {
   const place = `[${index}]`;
   if (!isObject(fields)) throw wrong(place, 'must be a JSON object');
   const { op } = fields;
@@ -191,20 +172,20 @@ export function parseOperation(
     );
   }
   const key = checkKey(gateway, bytesOf(fields.key, `${place}.key`));
-  const [definition, ...rest] = kind.commandOf({ place, fields, gateway });
-  const args = [key, ...rest];
-  const refusal = definition.validate?.(args);
-  if (refusal !== undefined) throw wrong(place, errorOfReply(refusal).message);
-  const command = { bucketId: bucket.id, definition, args };
-  const isExpiring = definition === incrby && fields.ttl !== undefined;
-  const preparation = isExpiring ? createCounter(bucket, key, ttlOf({ place, fields, gateway })) : undefined;
-  const wrongTtl = preparation?.definition.validate?.(preparation.args);
-  if (wrongTtl !== undefined) throw wrong(place, errorOfReply(wrongTtl).message);
-  return { kind, key, command, preparation, version: conditionOf(fields, place) };
+  const item = { place, fields, gateway, key };
+  const command = kind.commandOf(item);
+  const ttlMs = command.definition === incrby ? ttlOf(item) : undefined;
+  const commands =
+    ttlMs === undefined ? [command] : [buildCounterCreation(key, Buffer.from(String(ttlMs))), command];
+  for (const { definition, args } of commands) {
+    const error = definition.validate?.(args);
+    if (error !== undefined) throw wrong(place, toQuoinError(error).message);
+  }
+  return { kind, key, commands, version: conditionOf(fields, place) };
 }
 
 /** Converts a reply to the operation's JSON result. Throws if the reply is an error. */
 export function resultOf({ kind }: Operation, reply: Reply | undefined): JsonObject {
-  if (reply instanceof ErrorReply) throw errorOfReply(reply);
+  if (reply instanceof ErrorReply) throw toQuoinError(reply);
   return kind.resultOf(reply);
 }

@@ -6,7 +6,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERRORS, type ErrorCode, QuoinError } from '../../base/errors.js';
 import { visibleJson } from '../../base/visible-text.js';
 import { ErrorReply } from '../../store/reply.js';
-import { errorOfReply } from '../gateway.js';
+import { toQuoinError } from '../operations/gateway.js';
 
 declare module 'fastify' {
   interface FastifyReply {
@@ -68,7 +68,7 @@ function codeOfStatus(status: number): ErrorCode {
 export function problemOfError(error: unknown): Problem {
   if (error instanceof QuoinError)
     return problemOf(error.code, error.message, ERRORS[error.code].http, error.remedy);
-  if (error instanceof ErrorReply) return problemOfError(errorOfReply(error));
+  if (error instanceof ErrorReply) return problemOfError(toQuoinError(error));
   if (error instanceof Error) {
     const status = (error as Error & { readonly statusCode?: number }).statusCode ?? 500;
     const code = codeOfStatus(status);

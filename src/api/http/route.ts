@@ -5,7 +5,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ConnectionSecurity } from '../../base/connection-security.js';
 import { checkNeed } from '../access/needs.js';
-import type { Gateway } from '../gateway.js';
+import type { Gateway } from '../operations/gateway.js';
 import type { RunningRespServer } from '../resp/server.js';
 import type { BodyReader } from './body.js';
 import { isHoldingBody } from './listener.js';

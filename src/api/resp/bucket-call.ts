@@ -9,8 +9,8 @@ import type { CommandDefinition } from '../../store/command.js';
 import { quoinExec } from '../../store/commands/quoin-exec.js';
 import { ErrorReply } from '../../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../../store/types.js';
-import { fencedArguments, fencedReplyIn, refusalOfToken } from '../fenced-writes.js';
-import { refusalOfReplicas } from '../quorum-choice.js';
+import { checkQuorum } from '../operations/consistency.js';
+import { checkFencingSupport, encodeFencedCommand, unwrapFencedReply } from '../operations/fencing.js';
 import { ANSWERED } from './connection-command.js';
 import { invalidArgument } from './messages.js';
 import { keyTooLarge } from './routing.js';
@@ -84,7 +84,7 @@ export class CallOptions {
   }
 }
 
-const FENCED_REPLY: ReplyTransform = { transform: fencedReplyIn };
+const FENCED_REPLY: ReplyTransform = { transform: unwrapFencedReply };
 
 /** Submits the store's command for `QUOIN.…`. The first two entries of `words` are the bucket and the key. */
 export function submitCall(
@@ -103,8 +103,8 @@ export function submitCall(
   let quorum: QuorumChoice | undefined;
   if (options !== undefined) {
     const { r, w } = options;
-    const refusal = refusalOfReplicas('r', r, bucket) ?? refusalOfReplicas('w', w, bucket);
-    if (refusal !== undefined) return invalidArgument(refusal);
+    const error = checkQuorum(bucket, options);
+    if (error !== undefined) return error;
     if (r !== undefined || w !== undefined) quorum = { r, w };
   }
   const refusal = definition.validate?.(args);
@@ -113,9 +113,9 @@ export function submitCall(
   const token = options?.token;
   if (token === undefined) client.link.submit(client.lastCommand, definition, args, transform, target);
   else {
-    const refusalOfLock = refusalOfToken(bucket);
+    const refusalOfLock = checkFencingSupport(bucket);
     if (refusalOfLock !== undefined) return refusalOfLock;
-    const fenced = fencedArguments({ bucket, definition, args }, token);
+    const fenced = encodeFencedCommand({ bucket, definition, args }, token);
     client.link.submit(client.lastCommand, quoinExec, fenced, FENCED_REPLY, target);
   }
   return ANSWERED;

@@ -12,7 +12,7 @@
 import { LIMITS } from '../../base/limits.js';
 import type { NodeServer } from '../../server/types.js';
 import type { BucketDescription } from '../../store/types.js';
-import { LockQueue } from '../lock-queue.js';
+import { LockQueue } from '../operations/locks.js';
 
 interface HeldLock {
   readonly bucket: BucketDescription;

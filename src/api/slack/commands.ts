@@ -8,16 +8,8 @@ import { QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { SlackConfiguration } from '../../server/configuration/types.js';
 import { type Caller, checkRights, USERS_UNKNOWN } from '../access/access-control.js';
-import {
-  bucketNamed,
-  checkKey,
-  checkValue,
-  type Gateway,
-  isVersion,
-  storedValue,
-  submit,
-  unexpectedReply,
-} from '../gateway.js';
+import { type Gateway, requireBucket } from '../operations/gateway.js';
+import { deleteKeyEntry, getKeyEntry, putKeyEntry } from '../operations/keys.js';
 import { parseSlackCommand, type SlackCommand } from './command-line.js';
 import {
   deletedMessage,
@@ -30,9 +22,6 @@ import {
 import { isPermitted, type SlackCaller } from './permissions.js';
 
 type KeyCommand = Exclude<SlackCommand, { verb: 'help' }>;
-
-const UNCONDITIONAL = Buffer.from('any');
-const TTL_OF_BUCKET = Buffer.from('-1');
 
 export class SlackCommands {
   readonly #gateway: Gateway;
@@ -96,30 +85,23 @@ export class SlackCommands {
   async #carryOut(command: KeyCommand): Promise<SlackMessage> {
     const gateway = this.#gateway;
     const { responseType } = this.#settings;
-    const bucket = bucketNamed(gateway, command.bucket);
-    const key = checkKey(gateway, Buffer.from(command.key));
+    const bucket = requireBucket(gateway, command.bucket);
+    const key = Buffer.from(command.key);
     const absent = new QuoinError('NOT_FOUND', `no key '${command.key}' in bucket '${bucket.name}'`);
     switch (command.verb) {
       case 'get': {
-        const stored = storedValue(await submit(gateway, 'quoin.get', bucket, [key]));
+        const stored = await getKeyEntry(gateway, bucket, key);
         if (stored === undefined) throw absent;
         return valueMessage(responseType, command, stored, Date.now());
       }
       case 'put': {
-        const value = checkValue(gateway, Buffer.from(command.value));
-        const version = await submit(gateway, 'quoin.put', bucket, [
-          key,
-          value,
-          TTL_OF_BUCKET,
-          UNCONDITIONAL,
-        ]);
-        if (!isVersion(version)) throw unexpectedReply('quoin.put');
+        const value = Buffer.from(command.value);
+        const version = await putKeyEntry(gateway, bucket, { key, value });
         const { ttlMs } = bucket;
         return storedMessage(responseType, command, { sizeBytes: value.length, version, ttlMs });
       }
       case 'del': {
-        const removed = await submit(gateway, 'quoin.delete', bucket, [key, UNCONDITIONAL]);
-        if (removed === 0) throw absent;
+        if (!(await deleteKeyEntry(gateway, bucket, { key }))) throw absent;
         return deletedMessage(responseType, command);
       }
     }

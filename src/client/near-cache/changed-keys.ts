@@ -1,4 +1,4 @@
-/** The request for the keys that have changed, and its response (`src/api/changed-keys.ts`). */
+/** The request for the keys that have changed, and its response (`src/api/operations/changed-keys.ts`). */
 import { HttpCall, unexpectedAnswer } from '../calls/call.js';
 import { keyIn, queryOf } from '../calls/http-encoding.js';
 import { jsonObjectOf } from '../transport/http-errors.js';

@@ -1,7 +1,7 @@
 /**
  * The fields of a hash or the members of a set, in one section. Their names begin with their hashes, so a scan can resume at a
  * numeric cursor, and finds every member that exists throughout the scan, whatever else is added or removed.
- * `api/element-pages.ts` makes such cursors too.
+ * `api/operations/element-pages.ts` makes such cursors too.
  *
  *   name = hash u32 | member
  */

@@ -1,8 +1,12 @@
 /** quoin.delete key condition -> 1 or 0, or CONDITION_FAILED */
 import type { CommandDefinition } from '../command.js';
-import { CONDITION_FAILED, holds, parseCondition } from '../condition.js';
+import { ANY_VERSION, CONDITION_FAILED, holds, parseCondition } from '../condition.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
+
+export function encodeDeleteArguments(key: Buffer, condition: Buffer = ANY_VERSION): Buffer[] {
+  return [key, condition];
+}
 
 export const quoinDelete: CommandDefinition = {
   ...ONE_KEY,

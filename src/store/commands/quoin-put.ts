@@ -5,13 +5,23 @@
  */
 import { parseInteger } from '../arguments.js';
 import type { CommandDefinition } from '../command.js';
-import { CONDITION_FAILED, holds, parseCondition } from '../condition.js';
+import { ANY_VERSION, CONDITION_FAILED, holds, parseCondition } from '../condition.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
 const BAD_TTL = ErrorReply.of('WRONG_ARGUMENTS', 'ttl is out of range');
 /** The maximum TTL, small enough that adding it to any clock time stays exact. */
 const MAX_TTL_MS = 2 ** 52;
+const BUCKET_TTL = Buffer.from('-1');
+
+export function encodePutArguments(
+  key: Buffer,
+  value: Buffer,
+  ttlMs: Buffer = BUCKET_TTL,
+  condition: Buffer = ANY_VERSION,
+): Buffer[] {
+  return [key, value, ttlMs, condition];
+}
 
 function parseTtl(text: Buffer): number | ErrorReply {
   const ttlMs = parseInteger(text);

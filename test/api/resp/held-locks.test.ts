@@ -2,7 +2,7 @@
 import { connect, type Socket } from 'node:net';
 import { beforeEach, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { LockQueue } from '../../../src/api/lock-queue.js';
+import { LockQueue } from '../../../src/api/operations/locks.js';
 import type { FakeNode } from '../../support/fake-node.js';
 import { openServer } from './test-server.js';
 

@@ -12,7 +12,7 @@ import { ensureBucket } from '../../../server/ensure-bucket.js';
 import { replicationOf } from '../../../store/replication/index.js';
 import type { BucketDescription, QuorumPolicy, RetentionPolicy } from '../../../store/types.js';
 import { ANY_USER } from '../../access/needs.js';
-import { bucketNamed } from '../../gateway.js';
+import { requireBucket } from '../../operations/gateway.js';
 import { jsonObject } from '../json.js';
 import { json, jsonAnswer, type Route } from '../route.js';
 import { about, COUNT, listOf, named, objectOf } from '../schemas.js';
@@ -119,7 +119,7 @@ export const getBucket: Route = {
   tag: 'Buckets',
   summary: 'Describe a bucket',
   answers: { 200: jsonAnswer('The bucket.', named('Bucket')) },
-  handle: ({ gateway, path }) => bucketJson(bucketNamed(gateway, path.name)),
+  handle: ({ gateway, path }) => bucketJson(requireBucket(gateway, path.name)),
 };
 
 export const updateBucket: Route = {
@@ -131,11 +131,11 @@ export const updateBucket: Route = {
   body: json(named('BucketChanges')),
   answers: { 200: jsonAnswer('The bucket as it is now.', named('Bucket')) },
   checkHead: ({ gateway, path }) => {
-    bucketNamed(gateway, path.name);
+    requireBucket(gateway, path.name);
   },
   async handle({ gateway, path, body }) {
     const changes = parseBucketChanges(jsonObject(body));
-    const bucket = bucketNamed(gateway, path.name);
+    const bucket = requireBucket(gateway, path.name);
     return bucketJson(await gateway.node.admin.buckets.update(bucket.name, changes));
   },
 };
@@ -148,7 +148,7 @@ export const dropBucket: Route = {
   summary: 'Drop a bucket with its data',
   answers: { 204: { description: 'Dropped.' } },
   async handle({ gateway, path, reply }) {
-    const bucket = bucketNamed(gateway, path.name);
+    const bucket = requireBucket(gateway, path.name);
     await gateway.node.admin.buckets.drop(bucket.name);
     return reply.code(204).send();
   },

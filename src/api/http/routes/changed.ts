@@ -1,5 +1,5 @@
 /** Long-polls for changed keys. The near caches of clients call it in a loop. */
-import { changedKeys } from '../../changed-keys.js';
+import { pollChangedKeys } from '../../operations/changed-keys.js';
 import { jsonBytes } from '../json.js';
 import { jsonAnswer, type Route } from '../route.js';
 import { about, DURATION, named, TEXT } from '../schemas.js';
@@ -21,7 +21,7 @@ export const listChangedKeys: Route = {
   async handle(call) {
     const waitMs = waitIn(call) ?? 0;
     const { stream, watched } = openStream(call);
-    const { keys, position, isComplete, isReset } = await changedKeys(stream, watched.after, waitMs);
+    const { keys, position, isComplete, isReset } = await pollChangedKeys(stream, watched.after, waitMs);
     return {
       keys: keys.map(({ key, version }) => ({ key: jsonBytes(key), version })),
       position,

@@ -6,7 +6,6 @@
  * same digest, so a diverged replica can be found. `eventualDigest` covers the eventual buckets; it is equal once the replicas have
  * converged.
  */
-
 import { crc32 } from 'node:zlib';
 import { QuoinError } from '../../../base/errors.js';
 import type { JsonObject } from '../../../base/json-values.js';
@@ -17,7 +16,7 @@ import type { GroupStatus, LogView } from '../../../replication/log/group-status
 import type { MemberStatus } from '../../../server/types.js';
 import { ringOf } from '../../../topology/chord/ring-view.js';
 import { ANY_USER } from '../../access/needs.js';
-import type { Gateway } from '../../gateway.js';
+import type { Gateway } from '../../operations/gateway.js';
 import { readJson } from '../json.js';
 import { type HttpGateway, json, jsonAnswer, type Route } from '../route.js';
 import { about, COUNT, listOf, named, objectOf, oneOf, orNull, TEXT } from '../schemas.js';

@@ -5,9 +5,14 @@ import { type PlainReply, replyToJson } from '../../../base/plain-reply.js';
 import { checkCommandRights } from '../../access/access-control.js';
 import { EACH_OPERATION } from '../../access/needs.js';
 import { RightsGuard } from '../../access/rights-guard.js';
-import { checkWordCount, collectionCallOf, plainReplyOf } from '../../collection-call.js';
-import { awaitTurn } from '../../collection-turn.js';
-import { bucketNamed, submit } from '../../gateway.js';
+import { waitUntilReady } from '../../operations/blocking.js';
+import {
+  authorizeCollectionCall,
+  checkWordCount,
+  parseCollectionCall,
+  toPlainReply,
+} from '../../operations/collection-call.js';
+import { executeCommand, requireBucket } from '../../operations/gateway.js';
 import { TOKEN, tokenOf } from '../choices.js';
 import { SESSION, sessionStamp } from '../conditions.js';
 import { callerOf } from '../guard.js';
@@ -32,7 +37,7 @@ function sizeOf(reply: PlainReply): number {
 }
 
 function headOf({ gateway, path, query, request }: HttpCall) {
-  const bucket = bucketNamed(gateway, path.bucket);
+  const bucket = requireBucket(gateway, path.bucket);
   return { bucket, token: tokenOf(query), session: sessionStamp(request.headers) };
 }
 
@@ -58,12 +63,11 @@ export const runCommand: Route = {
   async handle(call) {
     const { gateway, body, request } = call;
     const { bucket, token, session } = headOf(call);
-    const command = collectionCallOf(wordsIn(body), { bucket, token, limits: gateway });
-    checkCommandRights(gateway.access, callerOf(request), bucket.name, command);
-    const { definition, args } = command;
-    const reply = plainReplyOf(await submit(gateway, definition.name, bucket, args, { token, session }));
+    const target = { bucket, token, limits: gateway };
+    const command = authorizeCollectionCall(gateway.access, callerOf(request), wordsIn(body), target);
+    const reply = toPlainReply(await executeCommand(gateway, bucket, command, { token, session }));
     // Only reads are limited: a write has already been applied, so its reply is sent whatever its size.
-    if (!definition.isWrite && sizeOf(reply) > LIMITS.maxPostedReplyBytes)
+    if (!command.definition.isWrite && sizeOf(reply) > LIMITS.maxPostedReplyBytes)
       throw new QuoinError(
         'REQUEST_TOO_LARGE',
         `the reply has more than ${LIMITS.maxPostedReplyBytes} bytes`,
@@ -86,13 +90,15 @@ export const awaitCommand: Route = {
   answers: { 200: jsonAnswer('False: the time is over.', objectOf({ ready: FLAG })) },
   async handle(call) {
     const { gateway, path, body, request } = call;
-    const bucket = bucketNamed(gateway, path.bucket);
+    const bucket = requireBucket(gateway, path.bucket);
     const waitMs = waitIn(call) ?? DEFAULT_WAIT_MS;
-    const command = collectionCallOf(wordsIn(body), { bucket, token: undefined, limits: gateway });
+    const command = parseCollectionCall(wordsIn(body), { bucket, token: undefined, limits: gateway });
     const { access, node } = gateway;
     const guard = new RightsGuard(access, () =>
       checkCommandRights(access, callerOf(request), bucket.name, command),
     );
-    return { ready: await awaitTurn(node, { bucket, call: command, waitMs, signal: endOf(call), guard }) };
+    return {
+      ready: await waitUntilReady(node, { bucket, call: command, waitMs, signal: endOf(call), guard }),
+    };
   },
 };

@@ -3,7 +3,7 @@ import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { ErrorReply } from '../../../store/reply.js';
 import { EACH_OPERATION } from '../../access/needs.js';
-import { bucketNamed } from '../../gateway.js';
+import { requireBucket } from '../../operations/gateway.js';
 import { callerOf } from '../guard.js';
 import { jsonList } from '../json.js';
 import { bytesOf } from '../operation.js';
@@ -51,7 +51,7 @@ export const runConsoleCommands: Route = {
     await gateway.resp.run({
       account: callerOf(request).account,
       ends: request.raw.socket,
-      bucket: bucketNamed(gateway, path.bucket),
+      bucket: requireBucket(gateway, path.bucket),
       commands: parseCommands(body),
       signal: endOf(call),
       onReply: (reply) =>

@@ -8,7 +8,7 @@
 import { QuoinError } from '../../../base/errors.js';
 import type { NodeDescription } from '../../../cluster/map.js';
 import { ANY_USER } from '../../access/needs.js';
-import { codeOfPhase, type Gateway } from '../../gateway.js';
+import { type Gateway, toPhaseErrorCode } from '../../operations/gateway.js';
 import { jsonAnswer, type Route } from '../route.js';
 import { named } from '../schemas.js';
 
@@ -38,7 +38,7 @@ export const getCoordinator: Route = {
 function healthyCoordinators({ node }: Gateway): NodeDescription[] {
   const map = node.status.map();
   const { phase, reason } = node.status.state();
-  if (map === undefined) throw new QuoinError(codeOfPhase(phase), reason);
+  if (map === undefined) throw new QuoinError(toPhaseErrorCode(phase), reason);
   return map.nodes.filter(
     ({ id, roles }) =>
       roles.includes('coordinator') && (id === node.id ? phase === 'serving' : node.status.peerConnected(id)),

@@ -7,7 +7,7 @@ import { sourceUrl } from '../../../base/source-folder.js';
 import { keepsLogsFor } from '../../../cluster/logs.js';
 import { replicationOf } from '../../../store/replication/index.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION } from '../../access/needs.js';
-import { submit } from '../../gateway.js';
+import { submit } from '../../operations/gateway.js';
 import type { BucketUsage } from '../../status/key-details.js';
 import { isAllowed } from '../guard.js';
 import { overviewOf } from '../overview.js';

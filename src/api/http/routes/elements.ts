@@ -4,12 +4,16 @@
  */
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { ErrorReply, isArrayReply } from '../../../store/reply.js';
-import { encodeTransaction } from '../../../store/transaction.js';
+import { ErrorReply } from '../../../store/reply.js';
 import type { BucketDescription } from '../../../store/types.js';
-import { checkCommandRights, checkRights } from '../../access/access-control.js';
+import { checkRights } from '../../access/access-control.js';
 import { EACH_OPERATION } from '../../access/needs.js';
-import { type CollectionCall, collectionCallOf, plainReplyOf } from '../../collection-call.js';
+import {
+  authorizeCollectionCall,
+  type CollectionCall,
+  toPlainReply,
+} from '../../operations/collection-call.js';
+import { commitSteps } from '../../operations/commit.js';
 import {
   COLLECTION_TYPES,
   type CollectionType,
@@ -18,8 +22,8 @@ import {
   LENGTH_COMMANDS,
   PAGE_COMMANDS,
   readElementPage,
-} from '../../element-pages.js';
-import { bucketNamed, checkKey, errorOfReply, submit } from '../../gateway.js';
+} from '../../operations/element-pages.js';
+import { checkKey, executeCommand, requireBucket, submit, toQuoinError } from '../../operations/gateway.js';
 import { truncateBytes } from '../../quoted-bytes.js';
 import type { ElementJson, ElementPageJson, Preview } from '../../status/key-details.js';
 import { callerOf } from '../guard.js';
@@ -52,9 +56,8 @@ function checkCommand(
   bucket: BucketDescription,
   words: readonly Buffer[],
 ): CollectionCall {
-  const command = collectionCallOf(words, { bucket, token: undefined, limits: gateway });
-  checkCommandRights(gateway.access, callerOf(request), bucket.name, command);
-  return command;
+  const target = { bucket, token: undefined, limits: gateway };
+  return authorizeCollectionCall(gateway.access, callerOf(request), words, target);
 }
 
 /** Returns how many elements of average size fit into a page, so that the node does not read a hundred values of 100 MB at once. */
@@ -105,7 +108,7 @@ export const listElements: Route = {
   },
   async handle(call): Promise<ElementPageJson> {
     const { gateway, path, query, request } = call;
-    const bucket = bucketNamed(gateway, path.bucket);
+    const bucket = requireBucket(gateway, path.bucket);
     const key = checkKey(gateway, query.required('key'));
     const type = query.required('type').toString();
     if (!isCollectionType(type))
@@ -120,8 +123,8 @@ export const listElements: Route = {
     const limit = Math.min(wanted, fitting);
     const { elements, cursor } = await readElementPage(
       async (name, args) => {
-        const { definition } = checkCommand(call, bucket, [Buffer.from(name), ...args]);
-        return plainReplyOf(await submit(gateway, definition.name, bucket, args));
+        const command = checkCommand(call, bucket, [Buffer.from(name), ...args]);
+        return toPlainReply(await executeCommand(gateway, bucket, command));
       },
       { type, key, limit, cursor: query.text('cursor'), isReverse: query.flag('reverse') },
     );
@@ -141,7 +144,7 @@ export const changeElements: Route = {
   answers: { 204: { description: 'Done.' } },
   async handle(call) {
     const { gateway, path, query, body, reply } = call;
-    const bucket = bucketNamed(gateway, path.bucket);
+    const bucket = requireBucket(gateway, path.bucket);
     const text = query.required('version').toString();
     const version = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
     if (!Number.isSafeInteger(version))
@@ -152,17 +155,11 @@ export const changeElements: Route = {
       definition.keysOf === undefined && definition.lastKey === 1 && key?.equals(other) === true;
     if (key === undefined || !commands.every(isOnKey))
       throw new QuoinError('WRONG_ARGUMENTS', 'the commands must all have the same single key');
-    const args = encodeTransaction(
-      key,
-      [{ bucketId: bucket.id, key, version }],
-      commands.map(({ definition, args: words }) => ({ bucketId: bucket.id, definition, args: words })),
-      undefined,
-    );
-    const replies = await submit(gateway, 'quoin.exec', bucket, args);
-    if (!isArrayReply(replies))
+    const replies = await commitSteps(gateway, bucket, [{ key, version, commands }]);
+    if (replies === undefined)
       throw new QuoinError('CONDITION_FAILED', `the key is not at version ${version}; nothing was done`);
-    const failure = replies.find((one) => one instanceof ErrorReply);
-    if (failure !== undefined) throw errorOfReply(failure);
+    const failure = replies.flat().find((one) => one instanceof ErrorReply);
+    if (failure !== undefined) throw toQuoinError(failure);
     return reply.code(204).send();
   },
 };

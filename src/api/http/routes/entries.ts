@@ -3,8 +3,8 @@ import { QuoinError } from '../../../base/errors.js';
 import { rangeOf, restOfRange } from '../../../base/key-range.js';
 import { LIMITS } from '../../../base/limits.js';
 import { checkRights } from '../../access/access-control.js';
-import { readEntries } from '../../entries.js';
-import { bucketNamed } from '../../gateway.js';
+import { requireBucket } from '../../operations/gateway.js';
+import { readRangePage } from '../../operations/listing.js';
 import { CONSISTENCY, consistencyOf } from '../choices.js';
 import { callerOf } from '../guard.js';
 import { jsonBytes } from '../json.js';
@@ -38,7 +38,7 @@ export const listEntries: Route = {
   },
   answers: { 200: jsonAnswer('A page, which may be short.', named('Entries')) },
   async handle({ gateway, path, query, request }) {
-    const bucket = bucketNamed(gateway, path.bucket);
+    const bucket = requireBucket(gateway, path.bucket);
     const consistency = consistencyOf(query, bucket);
     const [isReverse, withValues] = [query.flag('reverse'), !query.flag('keysOnly')];
     const limit = query.integer('limit', { min: 1, max: LIMITS.maxListedKeys }, 1000);
@@ -50,15 +50,12 @@ export const listEntries: Route = {
     const first = keyOfCursor(query);
     const range = first === undefined ? whole : restOfRange(whole, first, isReverse);
 
-    const { entries, next } = await readEntries(
+    const { entries, next } = await readRangePage(
       gateway,
       bucket,
-      { token: 0, range, isReverse, limit, withValues },
-      { consistency },
+      { range, isReverse, limit, withValues },
+      { consistency, authorize: (need) => checkRights(gateway.access, callerOf(request), need) },
     );
-    if (withValues)
-      for (const { key } of entries)
-        checkRights(gateway.access, callerOf(request), { right: 'get', bucket: bucket.name, key });
     return {
       entries: entries.map(({ key, value, version }) => ({
         key: jsonBytes(key),

@@ -12,14 +12,16 @@ import { QuoinError } from '../../../base/errors.js';
 import type { LogPositions } from '../../../server/written-keys.js';
 import type { BucketDescription } from '../../../store/types.js';
 import { checkRights } from '../../access/access-control.js';
-import { bucketNamed, type Gateway, storedValue, submit, unexpectedReply } from '../../gateway.js';
+import { type Gateway, requireBucket, submit } from '../../operations/gateway.js';
+import { decodeStoredValue } from '../../operations/keys.js';
+import { readKeyPage } from '../../operations/listing.js';
 import { callerOf } from '../guard.js';
 import { DONE, type HttpCall, jsonAnswer, PLAIN_TYPE, type Route } from '../route.js';
 import { about, objectOf, TEXT } from '../schemas.js';
 
 const MAX_REPLICAS = 100;
-const PAGE_KEYS = Buffer.from('100');
-const BEGIN = Buffer.from('0');
+const PAGE_KEYS = 100;
+const BEGIN = '0';
 const NOTHING = Buffer.alloc(0);
 
 interface Pair {
@@ -39,7 +41,7 @@ export class ForeignReplica {
   readonly #gateway: Pick<Gateway, 'node'>;
   #positions: LogPositions | undefined;
   /** The cursor of the initial scan of all keys, or undefined once the scan is complete. */
-  #cursor: Buffer | undefined;
+  #cursor: string | undefined;
   #keys: Buffer[] = [];
   /** Sent to the replica and not confirmed yet. */
   #given: Pair | undefined;
@@ -53,9 +55,9 @@ export class ForeignReplica {
     if (this.#keys.length === 0) await this.#readOn();
     const key = this.#keys[0];
     if (key === undefined) return undefined;
-    const stored = storedValue(
-      await submit(this.#gateway, 'quoin.get', bucketNamed(this.#gateway, 'default'), [key]),
-    );
+    const bucket = requireBucket(this.#gateway, 'default');
+    // The key comes from the store, so the size limit for requests does not apply to it.
+    const stored = decodeStoredValue(await submit(this.#gateway, 'quoin.get', bucket, [key]));
     this.#given = { key, value: stored?.value ?? NOTHING };
     return this.#given;
   }
@@ -70,13 +72,13 @@ export class ForeignReplica {
 
   async #readOn(): Promise<void> {
     const { node } = this.#gateway;
-    const bucket = bucketNamed(this.#gateway, 'default');
+    const bucket = requireBucket(this.#gateway, 'default');
     const written = this.#positions && node.data.keysWritten(bucket, this.#positions);
     if (written === undefined) {
       this.#positions = node.data.keysWritten(bucket)?.positions;
       this.#cursor = BEGIN;
     }
-    if (this.#cursor !== undefined) await this.#readList(bucket, this.#cursor);
+    if (this.#cursor !== undefined) await this.#readList(bucket);
     else if (written !== undefined) {
       this.#positions = written.positions;
       this.#keys = [...written.keys];
@@ -84,16 +86,12 @@ export class ForeignReplica {
   }
 
   /** Continues the scan of all keys until it finds keys that this node leads. */
-  async #readList(bucket: BucketDescription, from: Buffer): Promise<void> {
-    let cursor = from;
+  async #readList(bucket: BucketDescription): Promise<void> {
     do {
-      const reply = await submit(this.#gateway, 'quoin.list', bucket, [cursor, NOTHING, PAGE_KEYS]);
-      const [next, found] = (Array.isArray(reply) ? reply : []) as readonly unknown[];
-      if (!Array.isArray(found) || (!Buffer.isBuffer(next) && typeof next !== 'string'))
-        throw unexpectedReply('quoin.list');
-      this.#keys = (found as Buffer[]).filter((key) => this.#gateway.node.data.leadsKey(bucket, key));
-      cursor = Buffer.from(next);
-      this.#cursor = cursor.equals(BEGIN) ? undefined : cursor;
+      const query = { cursor: this.#cursor, prefix: NOTHING, limit: PAGE_KEYS };
+      const { keys, cursor } = await readKeyPage(this.#gateway, bucket, query);
+      this.#keys = keys.filter((key) => this.#gateway.node.data.leadsKey(bucket, key));
+      this.#cursor = cursor;
     } while (this.#keys.length === 0 && this.#cursor !== undefined);
   }
 }

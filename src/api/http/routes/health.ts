@@ -6,7 +6,7 @@
 import type { ErrorCode } from '../../../base/errors.js';
 import { describeObstacles } from '../../../replication/obstacle.js';
 import { ANYBODY } from '../../access/needs.js';
-import { codeOfPhase, type Gateway } from '../../gateway.js';
+import { type Gateway, toPhaseErrorCode } from '../../operations/gateway.js';
 import { problemOf, sendProblem } from '../problem.js';
 import { jsonAnswer, PLAIN, type Route } from '../route.js';
 import { about, FLAG, listOf, objectOf, TEXT } from '../schemas.js';
@@ -28,7 +28,7 @@ export const getHealth: Route = {
   answers: { 200: jsonAnswer('Yes.', objectOf({ status: TEXT, phase: TEXT })) },
   handle({ gateway, reply }) {
     const { phase, reason } = gateway.node.status.state();
-    if (phase === 'failed') return sendProblem(reply, problemOf(codeOfPhase(phase), reason, 503));
+    if (phase === 'failed') return sendProblem(reply, problemOf(toPhaseErrorCode(phase), reason, 503));
     return { status: 'ok', phase };
   },
 };
@@ -56,7 +56,8 @@ export const getReadiness: Route = {
     // While the node does not serve, its state has the reason.
     const detail =
       phase === 'serving' ? [...describeObstacles(obstacles), ...unreached(gateway)].join('; ') : reason;
-    const code: ErrorCode = phase === 'serving' && leaderless.length === 0 ? 'STARTING' : codeOfPhase(phase);
+    const code: ErrorCode =
+      phase === 'serving' && leaderless.length === 0 ? 'STARTING' : toPhaseErrorCode(phase);
     // These are extension members of the problem document (RFC 9457, 3.2).
     const detailed = {
       ...problemOf(code, detail, 503),

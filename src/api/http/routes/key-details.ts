@@ -4,8 +4,8 @@ import { LIMITS } from '../../../base/limits.js';
 import { type Reply, SimpleString } from '../../../store/reply.js';
 import type { BucketDescription } from '../../../store/types.js';
 import { EACH_OPERATION } from '../../access/needs.js';
-import { isCollectionType, LENGTH_COMMANDS } from '../../element-pages.js';
-import { bucketNamed, checkKey, submit } from '../../gateway.js';
+import { isCollectionType, LENGTH_COMMANDS } from '../../operations/element-pages.js';
+import { checkKey, requireBucket, submit } from '../../operations/gateway.js';
 import type { KeyDetails } from '../../status/key-details.js';
 import { isAllowed } from '../guard.js';
 import { jsonList } from '../json.js';
@@ -68,7 +68,7 @@ export const describeKeys: Route = {
   },
   async handle(call) {
     const { gateway, path, body } = call;
-    const bucket = bucketNamed(gateway, path.bucket);
+    const bucket = requireBucket(gateway, path.bucket);
     const items = jsonList(body);
     if (items.length > LIMITS.maxDescribedKeys)
       throw new QuoinError(

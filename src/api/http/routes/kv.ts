@@ -5,21 +5,19 @@ import { QuoinError } from '../../../base/errors.js';
 import type { QuorumChoice } from '../../../replication/request.js';
 import { parseDurationMs } from '../../../server/configuration/index.js';
 import { quoinPut } from '../../../store/commands/quoin-put.js';
-import { CONDITION_FAILED, holds, parseCondition } from '../../../store/condition.js';
+import {
+  CONDITION_FAILED,
+  type Condition,
+  encodeCondition,
+  holds,
+  parseCondition,
+} from '../../../store/condition.js';
 import { refusalOf } from '../../../store/quorum/commands.js';
 import { replicationOf } from '../../../store/replication/index.js';
 import { ErrorReply } from '../../../store/reply.js';
 import type { BucketDescription, SessionStamp } from '../../../store/types.js';
-import {
-  bucketNamed,
-  checkKey,
-  checkValue,
-  errorOfReply,
-  isVersion,
-  storedValue,
-  submit,
-  unexpectedReply,
-} from '../../gateway.js';
+import { checkKey, requireBucket, submit, toQuoinError, unexpectedReply } from '../../operations/gateway.js';
+import { deleteKeyEntry, getKeyEntry, putKeyEntry } from '../../operations/keys.js';
 import { CONSISTENCY, consistencyOf, quorumOf, R, TOKEN, tokenOf, W } from '../choices.js';
 import {
   alreadyHas,
@@ -37,13 +35,11 @@ import { keyOfTarget } from '../url.js';
 
 const NO_BODY = Buffer.alloc(0);
 
-/** The argument of `quoin.put` for a time to live: -1 for the default of the bucket, 0 for none, else milliseconds. */
-export function ttlArgument(text: string | undefined): Buffer {
-  if (text === undefined) return Buffer.from('-1');
-  const ttlMs = parseDurationMs(text);
-  if (ttlMs === undefined)
-    throw new QuoinError('WRONG_ARGUMENTS', 'ttl must be a duration with its unit, such as 500ms, 30s or 2h');
-  return Buffer.from(String(ttlMs));
+/** Parses a time to live. Without one, the bucket's default applies. */
+export function parseTtlMs(text: string | undefined): number | undefined {
+  const ttlMs = text === undefined ? undefined : parseDurationMs(text);
+  if (text === undefined || ttlMs !== undefined) return ttlMs;
+  throw new QuoinError('WRONG_ARGUMENTS', 'ttl must be a duration with its unit, such as 500ms, 30s or 2h');
 }
 
 /** The parameters of a `PUT`, parsed from its URL and headers. */
@@ -51,8 +47,8 @@ interface PutHead {
   readonly bucket: BucketDescription;
   readonly quorum: QuorumChoice | undefined;
   readonly key: Buffer;
-  readonly condition: Buffer;
-  readonly ttl: Buffer;
+  readonly condition: Condition;
+  readonly ttlMs: number | undefined;
   readonly session: SessionStamp | undefined;
   readonly token: number | undefined;
   /** The address to which the client is redirected. */
@@ -62,19 +58,18 @@ interface PutHead {
 function putOf(call: HttpCall): PutHead {
   const { gateway, path, query, request } = call;
   const { originalUrl, headers } = request;
-  const bucket = bucketNamed(gateway, path.bucket);
+  const bucket = requireBucket(gateway, path.bucket);
   const quorum = quorumOf(query, bucket);
   const key = checkKey(gateway, keyOfTarget(originalUrl));
   // Part of a value would replace all of it (RFC 9110, 14.5).
   if (headers['content-range'] !== undefined)
     throw new QuoinError('WRONG_ARGUMENTS', 'a value is written whole: Content-Range is not supported');
-  const condition = Buffer.from(writeCondition(headers));
   return {
     bucket,
     quorum,
     key,
-    condition,
-    ttl: ttlArgument(query.text('ttl')),
+    condition: writeCondition(headers),
+    ttlMs: parseTtlMs(query.text('ttl')),
     session: sessionStamp(headers),
     token: tokenOf(query),
     elsewhere: redirectionOf(call, bucket, key),
@@ -86,13 +81,13 @@ async function checkPrecondition(
   { gateway }: HttpCall,
   { bucket, key, condition, session }: PutHead,
 ): Promise<void> {
-  const wanted = parseCondition(condition);
+  const wanted = parseCondition(encodeCondition(condition));
   // A retried write gets its original response, however the key has changed since.
   if (wanted === 'any' || wanted instanceof ErrorReply || session !== undefined) return;
-  if (!replicationOf(bucket).linearizable) throw errorOfReply(refusalOf(quoinPut, bucket));
+  if (!replicationOf(bucket).linearizable) throw toQuoinError(refusalOf(quoinPut, bucket));
   const version = await submit(gateway, 'quoin.version', bucket, [key]);
   if (typeof version !== 'number') throw unexpectedReply('quoin.version');
-  if (!holds(wanted, version === 0 ? undefined : version)) throw errorOfReply(CONDITION_FAILED);
+  if (!holds(wanted, version === 0 ? undefined : version)) throw toQuoinError(CONDITION_FAILED);
 }
 
 export const getKey: Route = {
@@ -118,13 +113,13 @@ export const getKey: Route = {
   },
   async handle(call) {
     const { gateway, path, query, request, reply } = call;
-    const bucket = bucketNamed(gateway, path.bucket);
+    const bucket = requireBucket(gateway, path.bucket);
     const consistency = consistencyOf(query, bucket);
     const quorum = quorumOf(query, bucket);
     const key = checkKey(gateway, keyOfTarget(request.originalUrl));
     const elsewhere = redirectionOf(call, bucket, key);
     if (elsewhere !== undefined) return reply.redirect(elsewhere, 307);
-    const stored = storedValue(await submit(gateway, 'quoin.get', bucket, [key], { consistency, quorum }));
+    const stored = await getKeyEntry(gateway, bucket, key, { consistency, quorum });
     if (stored === undefined) throw new QuoinError('NOT_FOUND', `no such key in bucket '${bucket.name}'`);
     if (wantsAnother(request.headers, stored.version))
       throw new QuoinError('CONDITION_FAILED', `the key is at version ${entityTag(stored.version)}`);
@@ -169,12 +164,10 @@ export const putKey: Route = {
   },
   async handle(call) {
     const { gateway, body, reply } = call;
-    const { bucket, quorum, key, condition, ttl, session, token, elsewhere } = putOf(call);
+    const { bucket, quorum, key, condition, ttlMs, session, token, elsewhere } = putOf(call);
     if (elsewhere !== undefined) return reply.redirect(elsewhere, 307);
-    const value = checkValue(gateway, body ?? NO_BODY);
-    const args = [key, value, ttl, condition];
-    const version = await submit(gateway, 'quoin.put', bucket, args, { session, quorum, token });
-    if (!isVersion(version)) throw unexpectedReply('quoin.put');
+    const put = { key, value: body ?? NO_BODY, ttlMs, condition };
+    const version = await putKeyEntry(gateway, bucket, put, { session, quorum, token });
     return reply.code(204).header('etag', entityTag(version)).send();
   },
 };
@@ -190,16 +183,15 @@ export const deleteKey: Route = {
   answers: { 204: { description: 'Deleted.' }, 307: ELSEWHERE },
   async handle(call) {
     const { gateway, path, query, request, reply } = call;
-    const bucket = bucketNamed(gateway, path.bucket);
+    const bucket = requireBucket(gateway, path.bucket);
     const quorum = quorumOf(query, bucket);
     const key = checkKey(gateway, keyOfTarget(request.originalUrl));
     const elsewhere = redirectionOf(call, bucket, key);
     if (elsewhere !== undefined) return reply.redirect(elsewhere, 307);
-    const condition = Buffer.from(writeCondition(request.headers));
-    const session = sessionStamp(request.headers);
-    const options = { session, quorum, token: tokenOf(query) };
-    const removed = await submit(gateway, 'quoin.delete', bucket, [key, condition], options);
-    if (removed === 0) throw new QuoinError('NOT_FOUND', `no such key in bucket '${bucket.name}'`);
+    const condition = writeCondition(request.headers);
+    const options = { session: sessionStamp(request.headers), quorum, token: tokenOf(query) };
+    const existed = await deleteKeyEntry(gateway, bucket, { key, condition }, options);
+    if (!existed) throw new QuoinError('NOT_FOUND', `no such key in bucket '${bucket.name}'`);
     return reply.code(204).send();
   },
 };

@@ -5,8 +5,8 @@ import { MAX_LEASE_MS } from '../../../store/locks.js';
 import { checkRights } from '../../access/access-control.js';
 import { EACH_OPERATION } from '../../access/needs.js';
 import { RightsGuard } from '../../access/rights-guard.js';
-import { bucketNamed, checkKey } from '../../gateway.js';
-import { LONGEST_LOCK_WAIT_MS, LockQueue } from '../../lock-queue.js';
+import { checkKey, requireBucket } from '../../operations/gateway.js';
+import { LONGEST_LOCK_WAIT_MS, LockQueue } from '../../operations/locks.js';
 import { tokenOf } from '../choices.js';
 import { SESSION, sessionStamp } from '../conditions.js';
 import { callerOf } from '../guard.js';
@@ -33,7 +33,7 @@ function durationOf(
 
 /** The lock that a request names. */
 function lockOf({ gateway, path, query, request }: HttpCall) {
-  const bucket = bucketNamed(gateway, path.bucket);
+  const bucket = requireBucket(gateway, path.bucket);
   const name = checkKey(gateway, query.required('key'));
   const need = { right: 'set', bucket: bucket.name, key: name };
   const guard = new RightsGuard(gateway.access, () => checkRights(gateway.access, callerOf(request), need));

@@ -10,17 +10,15 @@
  */
 import { ERRORS, QuoinError } from '../../../base/errors.js';
 import type { JsonObject } from '../../../base/json-values.js';
-import { placesOf } from '../../../base/key-places.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { QuorumChoice } from '../../../replication/request.js';
 import { replicationOf } from '../../../store/replication/index.js';
-import { NullArray, type Reply } from '../../../store/reply.js';
-import { encodeTransaction, type WatchedKey } from '../../../store/transaction.js';
 import type { BucketDescription } from '../../../store/types.js';
 import { checkRights } from '../../access/access-control.js';
 import { EACH_OPERATION } from '../../access/needs.js';
-import { refusalOfToken } from '../../fenced-writes.js';
-import { bucketNamed, errorOfReply, type Gateway, submit, unexpectedReply } from '../../gateway.js';
+import { commitSteps } from '../../operations/commit.js';
+import { checkFencingSupport } from '../../operations/fencing.js';
+import { executeCommand, type Gateway, requireBucket, toQuoinError } from '../../operations/gateway.js';
 import { quorumOf, R, TOKEN, tokenOf, W } from '../choices.js';
 import { entityTag, SESSION, sessionStamp } from '../conditions.js';
 import { callerOf } from '../guard.js';
@@ -42,16 +40,15 @@ async function oneByOne(
       `a condition needs a bucket of raft replication; '${bucket.name}' is eventually consistent`,
     );
   }
+  const commands = operations.map((operation) => operation.commands.at(-1)!);
   // Waits for all, also when one fails, to know whether any write may have happened.
   const outcomes = await Promise.allSettled(
-    operations.map(({ command }) =>
-      submit(gateway, command.definition.name, bucket, command.args, { quorum }),
-    ),
+    commands.map((command) => executeCommand(gateway, bucket, command, { quorum })),
   );
   const failed = outcomes.find((outcome) => outcome.status === 'rejected');
   if (failed !== undefined) {
-    const mayStand = operations.some(
-      ({ command }, index) => command.definition.isWrite && !isUndone(outcomes[index]!),
+    const mayStand = commands.some(
+      ({ definition }, index) => definition.isWrite && !isUndone(outcomes[index]!),
     );
     if (!mayStand) throw failed.reason;
     throw new QuoinError('OUTCOME_UNKNOWN', `carried out in part: ${messageOf(failed.reason)}`);
@@ -75,10 +72,10 @@ function messageOf(error: unknown): string {
 }
 
 function headOf({ gateway, path, query, request }: HttpCall) {
-  const bucket = bucketNamed(gateway, path.bucket);
+  const bucket = requireBucket(gateway, path.bucket);
   const token = tokenOf(query);
-  const refusal = token === undefined ? undefined : refusalOfToken(bucket);
-  if (refusal !== undefined) throw errorOfReply(refusal);
+  const refusal = token === undefined ? undefined : checkFencingSupport(bucket);
+  if (refusal !== undefined) throw toQuoinError(refusal);
   return { bucket, quorum: quorumOf(query, bucket), token, session: sessionStamp(request.headers) };
 }
 
@@ -105,37 +102,25 @@ export const runOperations: Route = {
         'REQUEST_TOO_LARGE',
         `at most ${LIMITS.maxPostedOperations} operations in one list`,
       );
-    const operations = items.map((item, index) => parseOperation(gateway, bucket, item, index));
+    const operations = items.map((item, index) => parseOperation(gateway, item, index));
     for (const { kind, key } of operations)
       checkRights(gateway.access, callerOf(call.request), { right: kind.right, bucket: bucket.name, key });
-    const first = operations[0];
-    if (first === undefined) return { results: [] };
+    if (operations.length === 0) return { results: [] };
     if (!replicationOf(bucket).linearizable)
       return { results: await oneByOne(gateway, bucket, operations, quorum) };
-    const places = placesOf(bucket);
-    const slot = places.slotOf(first.key);
-    const stray = operations.findIndex((operation) => places.slotOf(operation.key) !== slot);
-    if (stray > 0)
-      throw new QuoinError('CROSS_SLOT', `the keys of [0] and [${stray}] lie in different slots`);
-
-    const watched: WatchedKey[] = [];
-    for (const { key, version } of operations)
-      if (version !== undefined) watched.push({ bucketId: bucket.id, key, version });
-    const commands = operations.flatMap(({ preparation, command }) =>
-      preparation ? [preparation, command] : command,
-    );
-    const args = encodeTransaction(first.key, watched, commands, token);
-    const reply = await submit(gateway, 'quoin.exec', bucket, args, { session });
-    if (reply instanceof NullArray) {
-      const conditions = watched.map(({ version }) => (version === 0 ? 'absent' : entityTag(version)));
+    const replies = await commitSteps(gateway, bucket, operations, {
+      token,
+      session,
+      describeCrossSlot: (index) => `the keys of [0] and [${index}] lie in different slots`,
+    });
+    if (replies === undefined) {
+      const versions = operations.flatMap(({ version }) => version ?? []);
+      const conditions = versions.map((version) => (version === 0 ? 'absent' : entityTag(version)));
       throw new QuoinError(
         'CONDITION_FAILED',
         `a key is not at the version asked for (${conditions.slice(0, 8).join(', ')}); nothing was done`,
       );
     }
-    const replies: readonly Reply[] | undefined = Array.isArray(reply) ? reply : undefined;
-    if (replies?.length !== commands.length) throw unexpectedReply('quoin.exec');
-    const byCommand = new Map(commands.map((command, index) => [command, replies[index]]));
-    return { results: operations.map((operation) => resultOf(operation, byCommand.get(operation.command))) };
+    return { results: operations.map((operation, index) => resultOf(operation, replies[index]!.at(-1))) };
   },
 };

@@ -7,7 +7,8 @@
  * A node also answers requests for keys of other shards, unless the client asks for a redirection.
  */
 import { ANY_USER } from '../../access/needs.js';
-import { bucketNamed, checkKey, checkValue, storedValue, submit } from '../../gateway.js';
+import { checkKey, checkValue, requireBucket } from '../../operations/gateway.js';
+import { getKeyEntry, putKeyEntry } from '../../operations/keys.js';
 import { CONSISTENCY, consistencyOf, quorumOf, R } from '../choices.js';
 import { ELSEWHERE, REDIRECT, redirectionOf } from '../redirection.js';
 import { DONE, PLAIN, PLAIN_TYPE, type Route } from '../route.js';
@@ -25,11 +26,11 @@ export const getDefault: Route = {
   async handle(call) {
     const { gateway, query, reply } = call;
     const key = checkKey(gateway, query.required('key'));
-    const bucket = bucketNamed(gateway, 'default');
+    const bucket = requireBucket(gateway, 'default');
     const choices = { consistency: consistencyOf(query, bucket), quorum: quorumOf(query, bucket) };
     const elsewhere = redirectionOf(call, bucket, key);
     if (elsewhere !== undefined) return reply.redirect(elsewhere, 307);
-    const stored = storedValue(await submit(gateway, 'quoin.get', bucket, [key], choices));
+    const stored = await getKeyEntry(gateway, bucket, key, choices);
     return reply.type(PLAIN_TYPE).send(stored?.value ?? Buffer.alloc(0));
   },
 };
@@ -48,10 +49,10 @@ export const putDefault: Route = {
     const { gateway, query, reply } = call;
     const key = checkKey(gateway, query.required('key'));
     const value = checkValue(gateway, query.required('value'));
-    const bucket = bucketNamed(gateway, 'default');
+    const bucket = requireBucket(gateway, 'default');
     const elsewhere = redirectionOf(call, bucket, key);
     if (elsewhere !== undefined) return reply.redirect(elsewhere, 307);
-    await submit(gateway, 'quoin.put', bucket, [key, value, Buffer.from('-1'), Buffer.from('any')]);
+    await putKeyEntry(gateway, bucket, { key, value });
     return reply.type(PLAIN_TYPE).send('OK\n');
   },
 };

@@ -4,12 +4,15 @@
  */
 import { Readable } from 'node:stream';
 import { QuoinError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
 import { parseDurationMs } from '../../../server/configuration/index.js';
+import type { WatchEvent } from '../../../server/watches/watch.js';
 import { checkRights } from '../../access/access-control.js';
 import { RightsGuard } from '../../access/rights-guard.js';
-import { bucketNamed } from '../../gateway.js';
-import { EventStream, eventsOnce, jsonChanges, needsOfWatch, type WatchedKeys } from '../../watching.js';
+import { requireBucket } from '../../operations/gateway.js';
+import { EventStream, listWatchNeeds, pollEvents, type WatchedKeys } from '../../operations/watch.js';
 import { callerOf } from '../guard.js';
+import { jsonBytes } from '../json.js';
 import type { HttpCall, Route } from '../route.js';
 import { about, DURATION, TEXT } from '../schemas.js';
 
@@ -31,13 +34,13 @@ export interface CallerStream {
 
 /** Begins to watch what the caller asks for, until it disconnects or the server closes. */
 export function openStream({ gateway, path, query, request, reply }: HttpCall): CallerStream {
-  const bucket = bucketNamed(gateway, path.bucket);
+  const bucket = requireBucket(gateway, path.bucket);
   const prefix = query.bytes('prefix') ?? Buffer.alloc(0);
   const resumed = request.headers['last-event-id'];
   const after = typeof resumed === 'string' && resumed !== '' ? resumed : query.text('after');
   const watched = { bucket, prefix, after };
   const guard = new RightsGuard(gateway.access, () => {
-    for (const need of needsOfWatch(watched)) checkRights(gateway.access, callerOf(request), need);
+    for (const need of listWatchNeeds(watched)) checkRights(gateway.access, callerOf(request), need);
   });
   const stream = new EventStream(gateway.node, watched, guard);
   const end = (): void => stream.close();
@@ -47,6 +50,41 @@ export function openStream({ gateway, path, query, request, reply }: HttpCall): 
     end();
   });
   return { watched, stream };
+}
+
+interface ChangeJson {
+  readonly type: string;
+  readonly key?: ReturnType<typeof jsonBytes>;
+  readonly value?: ReturnType<typeof jsonBytes>;
+  readonly version?: number;
+  readonly position: string;
+}
+
+/** JSON needs up to this many bytes for one byte of text. */
+const ESCAPE_BYTES = 6;
+
+/** Like `jsonBytes`, but a value whose escapes would exceed what a client reads, such as a large bitmap, goes in base64. */
+function toJsonValue(value: Buffer): ReturnType<typeof jsonBytes> {
+  if (value.length * ESCAPE_BYTES <= LIMITS.maxRequestBytes) return jsonBytes(value);
+  let sizeBytes = value.length;
+  for (let at = 0; at < value.length && sizeBytes <= LIMITS.maxRequestBytes; at++) {
+    const byte = value[at]!;
+    if (byte === 0x0a || byte === 0x22 || byte === 0x5c) sizeBytes++;
+    else if (byte < 0x20) sizeBytes += ESCAPE_BYTES - 1;
+  }
+  return sizeBytes <= LIMITS.maxRequestBytes ? jsonBytes(value) : { base64: value.toString('base64') };
+}
+
+/** The changes of one event. Changes of one transaction have the same position. */
+function jsonChanges({ kind, changes }: WatchEvent, position: string): readonly ChangeJson[] {
+  if (kind === 'reset') return [{ type: 'reset', position }];
+  return changes.map(({ type, key, value, version }) => ({
+    type,
+    key: jsonBytes(key),
+    ...(type === 'put' ? { value: toJsonValue(value) } : {}),
+    version,
+    position,
+  }));
 }
 
 /** One event for each transaction, with a line of data for each of its changes. */
@@ -92,7 +130,7 @@ export const watchKeys: Route = {
     const waitMs = waitIn(call);
     const { stream, watched } = openStream(call);
     if (waitMs !== undefined) {
-      const { events, position } = await eventsOnce(stream, waitMs, watched.after === undefined);
+      const { events, position } = await pollEvents(stream, waitMs, watched.after === undefined);
       return { changes: events.flatMap((event) => jsonChanges(event, stream.textOf(event))), position };
     }
     reply.type('text/event-stream').header('cache-control', 'no-store').header('x-accel-buffering', 'no');

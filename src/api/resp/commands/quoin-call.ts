@@ -1,8 +1,8 @@
 /** QUOIN.CALL bucket [TOKEN token] [STAMP session sequence acknowledged-below version] command arg [arg ...] -> the reply of that command */
 import type { Denial, Rights } from '../../../access/rights.js';
 import { ErrorReply } from '../../../store/reply.js';
-import { checkCommandRights, toRightsRequest } from '../../access/access-control.js';
-import { collectionCallOf } from '../../collection-call.js';
+import { toRightsRequest } from '../../access/access-control.js';
+import { authorizeCollectionCall } from '../../operations/collection-call.js';
 import { CallOptions, findBucket, STAMP_WORDS, submitCall } from '../bucket-call.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 import type { ServerState } from '../server-state.js';
@@ -48,13 +48,9 @@ export const quoinCall: ConnectionCommand = {
     const bucket = findBucket(words[0], server);
     if (bucket instanceof ErrorReply) return bucket;
     const { access, limits } = server;
-    const call = collectionCallOf(words.slice(start), { bucket, token: options.token, limits });
-    checkCommandRights(
-      access,
-      { account: client.account, from: client.link.remoteAddress, staysLoggedIn: true },
-      bucket.name,
-      call,
-    );
+    const caller = { account: client.account, from: client.link.remoteAddress, staysLoggedIn: true };
+    const target = { bucket, token: options.token, limits };
+    const call = authorizeCollectionCall(access, caller, words.slice(start), target);
     return submitCall(client, server, call.definition, [words[0]!, call.key], call.args, options, undefined);
   },
 };

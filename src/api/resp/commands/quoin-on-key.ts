@@ -10,11 +10,11 @@ import type { CommandDefinition } from '../../../store/command.js';
 import { exists } from '../../../store/commands/exists.js';
 import { getdel } from '../../../store/commands/getdel.js';
 import { incrby } from '../../../store/commands/incrby.js';
-import { persist } from '../../../store/commands/persist.js';
 import { pexpire } from '../../../store/commands/pexpire.js';
 import { quoinExec } from '../../../store/commands/quoin-exec.js';
 import { ErrorReply } from '../../../store/reply.js';
-import { encodeExpiringIncrement, findSum } from '../../expiring-counter.js';
+import { encodeExpiringIncrement, unwrapSum } from '../../operations/counters.js';
+import { buildTouch } from '../../operations/keys.js';
 import { CallOptions, findBucket, submitCall } from '../bucket-call.js';
 import type { ConnectionCommand } from '../connection-command.js';
 import type { ReplyTransform } from '../transaction.js';
@@ -22,9 +22,8 @@ import { KEY_BEHIND_BUCKET, READ_OPTIONS } from './quoin-read.js';
 
 export const WRITE_OPTIONS: ReadonlySet<string> = new Set(['token', 'stamp']);
 const STAMP = '[TOKEN token] [STAMP session sequence acknowledged-below version]';
-const NEVER = '0';
 const INCREMENT_OPTIONS: ReadonlySet<string> = new Set([...WRITE_OPTIONS, 'ttl']);
-const SUM: ReplyTransform = { transform: findSum };
+const SUM: ReplyTransform = { transform: unwrapSum };
 
 /** `argumentCount` is the number of positional arguments after the key. */
 function onKey(
@@ -47,9 +46,7 @@ function onKey(
       const options = new CallOptions();
       const wrong = options.read(words, optionsFrom, definition.isWrite ? writeOptions : READ_OPTIONS);
       if (wrong !== undefined) return wrong;
-      const [key, argument] = words.slice(1, optionsFrom) as [Buffer, Buffer?];
-      const removesExpiry = definition === pexpire && argument?.toString('latin1') === NEVER;
-      const args = argument === undefined || removesExpiry ? [key] : [key, argument];
+      const args = words.slice(1, optionsFrom);
       if (options.ttl !== undefined) {
         const bucket = findBucket(words[0], server);
         if (bucket instanceof ErrorReply) return bucket;
@@ -59,8 +56,8 @@ function onKey(
         options.token = undefined;
         return submitCall(client, server, quoinExec, words, transaction, options, SUM);
       }
-      const command = removesExpiry ? persist : definition;
-      return submitCall(client, server, command, words, args, options, undefined);
+      const command = definition === pexpire ? buildTouch(args[0]!, args[1]!) : { definition, args };
+      return submitCall(client, server, command.definition, words, command.args, options, undefined);
     },
   };
 }

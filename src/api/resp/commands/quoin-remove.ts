@@ -1,9 +1,8 @@
 /** QUOIN.REMOVE bucket key [IF condition] [W replicas] [TOKEN token] [STAMP session sequence acknowledged-below version] -> 1, or 0 when there was nothing */
-import { quoinDelete } from '../../../store/commands/quoin-delete.js';
+import { encodeDeleteArguments, quoinDelete } from '../../../store/commands/quoin-delete.js';
 import { CallOptions, submitCall } from '../bucket-call.js';
 import type { ConnectionCommand } from '../connection-command.js';
 import { KEY_BEHIND_BUCKET } from './quoin-read.js';
-import { ANY } from './quoin-write.js';
 
 const OPTIONS: ReadonlySet<string> = new Set(['if', 'w', 'token', 'stamp']);
 
@@ -23,7 +22,7 @@ export const quoinRemove: ConnectionCommand = {
     const options = new CallOptions();
     const wrong = options.read(words, 2, OPTIONS);
     if (wrong !== undefined) return wrong;
-    const args = [words[1]!, options.condition ?? ANY];
+    const args = encodeDeleteArguments(words[1]!, options.condition);
     return submitCall(client, server, quoinDelete, words, args, options, undefined);
   },
 };

@@ -1,12 +1,10 @@
 /** QUOIN.WRITE bucket key value [TTL ms] [IF condition] [W replicas] [TOKEN token] [STAMP session sequence acknowledged-below version] -> the new version */
-import { quoinPut } from '../../../store/commands/quoin-put.js';
+import { encodePutArguments, quoinPut } from '../../../store/commands/quoin-put.js';
 import { CallOptions, submitCall } from '../bucket-call.js';
 import type { ConnectionCommand } from '../connection-command.js';
 import { KEY_BEHIND_BUCKET } from './quoin-read.js';
 
 const OPTIONS: ReadonlySet<string> = new Set(['ttl', 'if', 'w', 'token', 'stamp']);
-const OWN_TTL = Buffer.from('-1');
-export const ANY = Buffer.from('any');
 
 export const quoinWrite: ConnectionCommand = {
   ...KEY_BEHIND_BUCKET,
@@ -25,7 +23,7 @@ export const quoinWrite: ConnectionCommand = {
     const options = new CallOptions();
     const wrong = options.read(words, 3, OPTIONS);
     if (wrong !== undefined) return wrong;
-    const args = [words[1]!, words[2]!, options.ttl ?? OWN_TTL, options.condition ?? ANY];
+    const args = encodePutArguments(words[1]!, words[2]!, options.ttl, options.condition);
     return submitCall(client, server, quoinPut, words, args, options, undefined);
   },
 };

@@ -2,16 +2,16 @@
  * Writes with a fencing token: the store applies them only while the token holds its lock (`src/store/locks.ts`). The check and
  * the write are one command in the log.
  */
-import { placesOf } from '../base/key-places.js';
-import type { Completion, Request } from '../replication/request.js';
-import type { NodeServer } from '../server/types.js';
-import { quoinExec } from '../store/commands/quoin-exec.js';
-import { ErrorReply, isArrayReply, type Reply } from '../store/reply.js';
-import { encodeTransaction } from '../store/transaction.js';
-import type { BucketDescription } from '../store/types.js';
+import { placesOf } from '../../base/key-places.js';
+import type { Completion, Request } from '../../replication/request.js';
+import type { NodeServer } from '../../server/types.js';
+import { quoinExec } from '../../store/commands/quoin-exec.js';
+import { ErrorReply, isArrayReply, type Reply } from '../../store/reply.js';
+import { encodeTransaction } from '../../store/transaction.js';
+import type { BucketDescription } from '../../store/types.js';
 
 /** Returns an error if the bucket cannot check fencing tokens, otherwise undefined. */
-export function refusalOfToken(bucket: BucketDescription): ErrorReply | undefined {
+export function checkFencingSupport(bucket: BucketDescription): ErrorReply | undefined {
   if (placesOf(bucket).areTogether) return undefined;
   return ErrorReply.of(
     'NOT_SUPPORTED',
@@ -20,7 +20,7 @@ export function refusalOfToken(bucket: BucketDescription): ErrorReply | undefine
 }
 
 /** Returns the arguments of `quoin.exec` for one command with a fencing token. */
-export function fencedArguments(
+export function encodeFencedCommand(
   { bucket, definition, args }: Pick<Request, 'bucket' | 'definition' | 'args'>,
   token: number,
 ): readonly Buffer[] {
@@ -28,7 +28,7 @@ export function fencedArguments(
 }
 
 /** Extracts the fenced command's reply from the reply of `quoin.exec`. */
-export function fencedReplyIn(reply: Reply): Reply {
+export function unwrapFencedReply(reply: Reply): Reply {
   return isArrayReply(reply) ? (reply[0] ?? null) : reply;
 }
 
@@ -40,12 +40,12 @@ class FencedCompletion implements Completion {
   }
 
   complete(reply: Reply): void {
-    this.#completion.complete(fencedReplyIn(reply));
+    this.#completion.complete(unwrapFencedReply(reply));
   }
 }
 
 /** Submits a request, fenced by `token` if one is given. `request` must not be a transaction, which carries its own token. */
-export function submitUnder(
+export function submitFenced(
   node: Pick<NodeServer, 'data'>,
   token: number | undefined,
   request: Request,
@@ -54,14 +54,14 @@ export function submitUnder(
     node.data.submit(request);
     return;
   }
-  const refusal = refusalOfToken(request.bucket);
+  const error = checkFencingSupport(request.bucket);
   const completion = new FencedCompletion(request.completion);
-  if (refusal !== undefined) completion.complete(refusal);
+  if (error !== undefined) completion.complete(error);
   else
     node.data.submit({
       ...request,
       definition: quoinExec,
-      args: fencedArguments(request, token),
+      args: encodeFencedCommand(request, token),
       completion,
     });
 }

@@ -1,21 +1,21 @@
 /** Queues clients for locks, in the same way for all protocols. Locks are defined in `src/store/locks.ts`. */
-import type { NodeServer } from '../server/types.js';
-import { lockKeyOf } from '../store/locks.js';
-import { isArrayReply, type Reply } from '../store/reply.js';
-import type { BucketDescription, SessionStamp } from '../store/types.js';
-import type { RightsGuard } from './access/rights-guard.js';
+import type { NodeServer } from '../../server/types.js';
+import { lockKeyOf } from '../../store/locks.js';
+import { isArrayReply, type Reply } from '../../store/reply.js';
+import type { BucketDescription, SessionStamp } from '../../store/types.js';
+import type { RightsGuard } from '../access/rights-guard.js';
 import { submit, unexpectedReply } from './gateway.js';
-import { EventStream } from './watching.js';
+import { EventStream } from './watch.js';
 
 /** The polling interval when the queue's changes cannot be watched. */
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** A margin after the end of a lease, so that the log's clock has passed it too. */
-const BEHIND_LEASE_MS = 2;
+const LEASE_MARGIN_MS = 2;
 
 /** The longest time that one request may wait for a lock. */
 export const LONGEST_LOCK_WAIT_MS = 60_000;
 
-export interface LockWish {
+export interface LockRequest {
   readonly bucket: BucketDescription;
   readonly name: Buffer;
   /** The token of the client's queue entry, or 0 to join the queue. */
@@ -28,7 +28,7 @@ export interface LockWish {
   readonly guard?: RightsGuard;
 }
 
-export interface LockPlace {
+export interface LockQueueEntry {
   readonly token: number;
   readonly isHeld: boolean;
 }
@@ -38,15 +38,15 @@ interface LeaseAhead {
   readonly endsAtMs: number;
 }
 
-interface Place extends LockPlace {
+interface QueueState extends LockQueueEntry {
   readonly ahead: LeaseAhead | undefined;
 }
 
-function placeIn(reply: Reply): Place {
+function decodeQueueEntry(reply: Reply): QueueState {
   const [token, key, endsInMs] = isArrayReply(reply) ? reply : [];
   if (typeof token !== 'number') throw unexpectedReply('quoin.lock');
   if (!Buffer.isBuffer(key)) return { token, isHeld: true, ahead: undefined };
-  const endsAtMs = performance.now() + Number(endsInMs) + BEHIND_LEASE_MS;
+  const endsAtMs = performance.now() + Number(endsInMs) + LEASE_MARGIN_MS;
   return { token, isHeld: false, ahead: { key, endsAtMs } };
 }
 
@@ -61,21 +61,21 @@ export class LockQueue {
    * Joins the queue or renews a lease, and resolves when the lock is held or the wait times out. Rejects with LOCK_LOST if the
    * lease has expired. `signal` is aborted when the client disconnects.
    */
-  async take(wish: LockWish, signal: AbortSignal): Promise<LockPlace> {
-    const { leaseMs, waitMs, session } = wish;
+  async take(request: LockRequest, signal: AbortSignal): Promise<LockQueueEntry> {
+    const { leaseMs, waitMs, session } = request;
     const untilMs = performance.now() + waitMs;
-    let place = await this.#ask(wish, wish.token, session);
-    while (place.ahead !== undefined && performance.now() < untilMs && !signal.aborted) {
+    let entry = await this.#submitLock(request, request.token, session);
+    while (entry.ahead !== undefined && performance.now() < untilMs && !signal.aborted) {
       // Wake up in time to renew the waiter's own lease.
       const renewAtMs = performance.now() + leaseMs / 3;
-      await this.#awaitEnd(wish, place.ahead, Math.min(untilMs, renewAtMs), signal);
-      await this.#checkRights(wish, place.token);
-      place = await this.#ask(wish, place.token, undefined);
+      await this.#awaitEnd(request, entry.ahead, Math.min(untilMs, renewAtMs), signal);
+      await this.#checkRights(request, entry.token);
+      entry = await this.#submitLock(request, entry.token, undefined);
     }
-    return { token: place.token, isHeld: place.isHeld };
+    return { token: entry.token, isHeld: entry.isHeld };
   }
 
-  async #checkRights({ bucket, name, token: knownToken, guard }: LockWish, token: number): Promise<void> {
+  async #checkRights({ bucket, name, token: knownToken, guard }: LockRequest, token: number): Promise<void> {
     try {
       guard?.check();
     } catch (error) {
@@ -91,18 +91,18 @@ export class LockQueue {
     return (await submit({ node: this.#node }, 'quoin.unlock', bucket, args)) === 1;
   }
 
-  async #ask(
-    { bucket, name, leaseMs }: LockWish,
+  async #submitLock(
+    { bucket, name, leaseMs }: LockRequest,
     token: number,
     session: SessionStamp | undefined,
-  ): Promise<Place> {
+  ): Promise<QueueState> {
     const args = [lockKeyOf(name), Buffer.from(String(token)), Buffer.from(String(leaseMs))];
-    return placeIn(await submit({ node: this.#node }, 'quoin.lock', bucket, args, { session }));
+    return decodeQueueEntry(await submit({ node: this.#node }, 'quoin.lock', bucket, args, { session }));
   }
 
   /** Waits until the lease of the preceding queue entry may have ended. */
   async #awaitEnd(
-    { bucket, guard }: LockWish,
+    { bucket, guard }: LockRequest,
     { key, endsAtMs }: LeaseAhead,
     untilMs: number,
     signal: AbortSignal,
@@ -125,7 +125,7 @@ export class LockQueue {
         if (changes.length > 0) wakeAtMs = untilMs;
       }
     } catch {
-      await new Promise((resolve) => setTimeout(resolve, Math.min(LOOK_MS, leftMs())));
+      await new Promise((resolve) => setTimeout(resolve, Math.min(POLL_MS, leftMs())));
     } finally {
       signal.removeEventListener('abort', end);
       end();

@@ -2,17 +2,17 @@
  * A command on a hash, list, set, sorted set or stream, in Redis syntax. The typed handles of `quoin/client` and of embedded
  * nodes send all their methods this way: as `QUOIN.CALL`, as `POST /v1/commands/{bucket}`, or in a packet to the node's thread.
  */
-import { QuoinError } from '../base/errors.js';
-import { LIMITS } from '../base/limits.js';
-import type { PlainReply } from '../base/plain-reply.js';
-import { quotedWord } from '../store/arguments.js';
-import { checkArity } from '../store/arity.js';
-import { scoreText } from '../store/collections/scores.js';
-import type { CommandDefinition } from '../store/command.js';
-import { keyCount, keyIndex, shapeOf } from '../store/command-keys.js';
-import { refusalOf } from '../store/quorum/commands.js';
-import { commandByName } from '../store/registry.js';
-import { replicationOf } from '../store/replication/index.js';
+import { QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { PlainReply } from '../../base/plain-reply.js';
+import { quotedWord } from '../../store/arguments.js';
+import { checkArity } from '../../store/arity.js';
+import { scoreText } from '../../store/collections/scores.js';
+import type { CommandDefinition } from '../../store/command.js';
+import { keyCount, keyIndex, shapeOf } from '../../store/command-keys.js';
+import { refusalOf } from '../../store/quorum/commands.js';
+import { commandByName } from '../../store/registry.js';
+import { replicationOf } from '../../store/replication/index.js';
 import {
   DoubleReply,
   ErrorReply,
@@ -24,30 +24,28 @@ import {
   type Reply,
   SetReply,
   SimpleString,
-} from '../store/reply.js';
-import type { BucketDescription } from '../store/types.js';
-import { checkKey, checkValue, errorOfReply, type Gateway } from './gateway.js';
+} from '../../store/reply.js';
+import type { BucketDescription } from '../../store/types.js';
+import { type AccessControl, type Caller, checkCommandRights } from '../access/access-control.js';
+import { checkKey, checkValue, type EntryLimits, type PreparedCommand, toQuoinError } from './gateway.js';
 
 const CATEGORIES: ReadonlySet<string> = new Set(['hash', 'list', 'set', 'sorted-set', 'stream']);
 /** No command has a longer name. */
 const LONGEST_NAME_BYTES = 64;
 
-export interface CollectionCall {
-  readonly definition: CommandDefinition;
-  /** The arguments after the command name. */
-  readonly args: readonly Buffer[];
+export interface CollectionCall extends PreparedCommand {
   /** The first of its keys. */
   readonly key: Buffer;
 }
 
-export interface CollectionTarget {
+interface CollectionTarget {
   readonly bucket: BucketDescription;
   /** Fencing token: the write fails unless the token still holds its lock. */
   readonly token: number | undefined;
-  readonly limits: Pick<Gateway, 'maxKeyBytes' | 'maxValueBytes'>;
+  readonly limits: EntryLimits;
 }
 
-function definitionOf(name: Buffer | undefined): CommandDefinition {
+function findDefinition(name: Buffer | undefined): CommandDefinition {
   if (name === undefined) throw new QuoinError('WRONG_ARGUMENTS', 'the command is missing');
   const definition = commandByName(name.toString('latin1', 0, LONGEST_NAME_BYTES).toLowerCase());
   if (definition !== undefined && definition.internal !== true && CATEGORIES.has(definition.category))
@@ -64,17 +62,17 @@ export function checkWordCount(count: number): void {
 }
 
 /** Validates everything except the user's rights. `words` holds the command name and its arguments. Throws `QuoinError`. */
-export function collectionCallOf(
+export function parseCollectionCall(
   words: readonly Buffer[],
   { bucket, token, limits }: CollectionTarget,
 ): CollectionCall {
   checkWordCount(words.length);
-  const definition = definitionOf(words[0]);
+  const definition = findDefinition(words[0]);
   const args = words.slice(1);
-  const refusal = replicationOf(bucket).linearizable
+  const error = replicationOf(bucket).linearizable
     ? (checkArity(definition, args.length) ?? definition.validate?.(args))
     : refusalOf(definition, bucket);
-  if (refusal !== undefined) throw errorOfReply(refusal);
+  if (error !== undefined) throw toQuoinError(error);
   if (token !== undefined && !definition.isWrite)
     throw new QuoinError('WRONG_ARGUMENTS', `a token is for writes, and '${definition.name}' only reads`);
   const shape = shapeOf(definition, args);
@@ -85,18 +83,30 @@ export function collectionCallOf(
   return { definition, args, key: args[keyIndex(shape, 0)]! };
 }
 
+/** Like `parseCollectionCall`, and also checks the caller's rights. */
+export function authorizeCollectionCall(
+  access: AccessControl,
+  caller: Caller,
+  words: readonly Buffer[],
+  target: CollectionTarget,
+): CollectionCall {
+  const call = parseCollectionCall(words, target);
+  checkCommandRights(access, caller, target.bucket.name, call);
+  return call;
+}
+
 /** Converts a reply to RESP2 shapes. Integers above 2^53 lose precision. Throws if the reply contains an error. */
-export function plainReplyOf(reply: Reply): PlainReply {
+export function toPlainReply(reply: Reply): PlainReply {
   if (reply === null || typeof reply === 'number' || Buffer.isBuffer(reply)) return reply;
-  if (isArrayReply(reply)) return reply.map(plainReplyOf);
+  if (isArrayReply(reply)) return reply.map(toPlainReply);
   if (typeof reply === 'bigint' || typeof reply === 'boolean') return Number(reply);
   if (reply instanceof NullArray) return null;
   if (reply instanceof DoubleReply) return Buffer.from(scoreText(reply.value));
   if (reply instanceof SimpleString) return Buffer.from(reply.text);
-  if (reply instanceof SetReply) return reply.members.map(plainReplyOf);
-  if (reply instanceof PairsReply) return reply.pairs.flat().map(plainReplyOf);
-  if (reply instanceof NestedMapReply) return reply.entries.map(plainReplyOf);
-  if (reply instanceof MapReply) return reply.entries.flat().map(plainReplyOf);
-  if (reply instanceof ErrorReply) throw errorOfReply(reply);
+  if (reply instanceof SetReply) return reply.members.map(toPlainReply);
+  if (reply instanceof PairsReply) return reply.pairs.flat().map(toPlainReply);
+  if (reply instanceof NestedMapReply) return reply.entries.map(toPlainReply);
+  if (reply instanceof MapReply) return reply.entries.flat().map(toPlainReply);
+  if (reply instanceof ErrorReply) throw toQuoinError(reply);
   throw new QuoinError('INTERNAL', 'a reply of an unexpected shape');
 }

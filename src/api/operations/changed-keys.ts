@@ -4,11 +4,11 @@
  * A complete response covers every write that was acknowledged before the client sent the request. So the client knows, by its
  * own clock and without further messages, up to when its cache was valid.
  */
-import { LIMITS } from '../base/limits.js';
-import { type EventStream, notBegun } from './watching.js';
+import { LIMITS } from '../../base/limits.js';
+import { createNotBegunError, type EventStream } from './watch.js';
 
 /** Extra time to catch up if the stream is still behind when the request's wait time ends. */
-const PATIENCE_MS = 1000;
+const CATCH_UP_MS = 1000;
 
 export interface ChangedKey {
   readonly key: Buffer;
@@ -32,7 +32,7 @@ export interface ChangedKeys {
 const RESET: ChangedKeys = { keys: [], position: '', isComplete: false, isReset: true };
 
 /** Resolves when keys have changed or the wait times out. `after` is the position at which the stream starts. */
-export async function changedKeys(
+export async function pollChangedKeys(
   stream: EventStream,
   after: string | undefined,
   waitMs: number,
@@ -44,7 +44,7 @@ export async function changedKeys(
     stream.ignoreValues();
     stream.seekPresent();
     for (;;) {
-      const leftMs = untilMs - performance.now() + (stream.isPresent ? 0 : PATIENCE_MS);
+      const leftMs = untilMs - performance.now() + (stream.isPresent ? 0 : CATCH_UP_MS);
       const events = await stream.next(Math.max(0, leftMs));
       if (events.some(({ kind }) => kind === 'reset')) return RESET;
       for (const { changes } of events)
@@ -54,10 +54,10 @@ export async function changedKeys(
       const last = events.at(-1);
       reached = position ?? (last === undefined ? reached : stream.textOf(last));
       const isComplete = isPresent && position !== undefined;
-      const isOver = performance.now() >= untilMs + (isComplete ? 0 : PATIENCE_MS) || stream.isClosed;
+      const isOver = performance.now() >= untilMs + (isComplete ? 0 : CATCH_UP_MS) || stream.isClosed;
       const isNews = keys.size >= (isComplete ? 1 : LIMITS.maxListedKeys);
       if (!isOver && !isNews) continue;
-      if (reached === undefined) throw notBegun();
+      if (reached === undefined) throw createNotBegunError();
       return { keys: [...keys.values()], position: reached, isComplete, isReset: false };
     }
   } finally {

@@ -1,13 +1,11 @@
-/** Promise-based watch streams and the JSON form of changes, shared by all client protocols. */
-import { QuoinError } from '../base/errors.js';
-import { LIMITS } from '../base/limits.js';
-import type { MapBarrier } from '../server/channels/map-barrier.js';
-import type { NodeServer } from '../server/types.js';
-import type { Watch, WatchEvent } from '../server/watches/watch.js';
-import type { BucketDescription } from '../store/types.js';
-import type { OperationNeed } from './access/access-control.js';
-import type { RightsGuard } from './access/rights-guard.js';
-import { jsonBytes } from './http/json.js';
+/** Promise-based watch streams, shared by all client protocols. */
+import { QuoinError } from '../../base/errors.js';
+import type { MapBarrier } from '../../server/channels/map-barrier.js';
+import type { NodeServer } from '../../server/types.js';
+import type { Watch, WatchEvent } from '../../server/watches/watch.js';
+import type { BucketDescription } from '../../store/types.js';
+import type { OperationNeed } from '../access/access-control.js';
+import type { RightsGuard } from '../access/rights-guard.js';
 
 export interface WatchedKeys {
   readonly bucket: BucketDescription;
@@ -17,7 +15,7 @@ export interface WatchedKeys {
 }
 
 /** Returns the rights that a watch requires: to list the keys and to read them. */
-export function needsOfWatch({ bucket, prefix }: WatchedKeys): readonly OperationNeed[] {
+export function listWatchNeeds({ bucket, prefix }: WatchedKeys): readonly OperationNeed[] {
   return ['scan', 'get'].map((right) => ({ right, bucket: bucket.name, prefix }));
 }
 
@@ -102,47 +100,12 @@ export class EventStream {
 }
 
 /** Returns the error for a watch that did not begin before its timeout. */
-export function notBegun(): QuoinError {
+export function createNotBegunError(): QuoinError {
   return new QuoinError('NO_LEADER', 'some groups did not say in time what they have changed');
 }
 
-export interface JsonChange {
-  readonly type: string;
-  readonly key?: ReturnType<typeof jsonBytes>;
-  readonly value?: ReturnType<typeof jsonBytes>;
-  readonly version?: number;
-  readonly position: string;
-}
-
-/** JSON needs up to this many bytes for one byte of text. */
-const ESCAPE_BYTES = 6;
-
-/** Like `jsonBytes`, but a value whose escapes would exceed what a client reads, such as a large bitmap, goes in base64. */
-function toJsonValue(value: Buffer): ReturnType<typeof jsonBytes> {
-  if (value.length * ESCAPE_BYTES <= LIMITS.maxRequestBytes) return jsonBytes(value);
-  let sizeBytes = value.length;
-  for (let at = 0; at < value.length && sizeBytes <= LIMITS.maxRequestBytes; at++) {
-    const byte = value[at]!;
-    if (byte === 0x0a || byte === 0x22 || byte === 0x5c) sizeBytes++;
-    else if (byte < 0x20) sizeBytes += ESCAPE_BYTES - 1;
-  }
-  return sizeBytes <= LIMITS.maxRequestBytes ? jsonBytes(value) : { base64: value.toString('base64') };
-}
-
-/** The changes of one event. Changes of one transaction have the same position. */
-export function jsonChanges({ kind, changes }: WatchEvent, position: string): readonly JsonChange[] {
-  if (kind === 'reset') return [{ type: 'reset', position }];
-  return changes.map(({ type, key, value, version }) => ({
-    type,
-    key: jsonBytes(key),
-    ...(type === 'put' ? { value: toJsonValue(value) } : {}),
-    version,
-    position,
-  }));
-}
-
 /** Waits for one batch of changes, for clients that poll. The first response only reports the position at which the watch begins. */
-export async function eventsOnce(
+export async function pollEvents(
   stream: EventStream,
   waitMs: number,
   isFirst: boolean,
@@ -156,7 +119,7 @@ export async function eventsOnce(
       const last = events.at(-1);
       const position = last === undefined ? stream.position : stream.textOf(last);
       if (position !== undefined) return { events, position };
-      throw notBegun();
+      throw createNotBegunError();
     }
   } finally {
     stream.close();

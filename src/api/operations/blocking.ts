@@ -6,15 +6,15 @@
  *
  * The cost is that until that command has run, the next waiters are woken for the same element, find nothing, and wait again.
  */
-import { QuoinError } from '../base/errors.js';
-import type { Request, Route } from '../replication/request.js';
-import type { NodeServer } from '../server/types.js';
-import type { Waiting } from '../store/command.js';
-import { ErrorReply, NULL_ARRAY, type Reply } from '../store/reply.js';
-import type { BucketDescription } from '../store/types.js';
-import type { RightsGuard } from './access/rights-guard.js';
+import { QuoinError } from '../../base/errors.js';
+import type { Request, Route } from '../../replication/request.js';
+import type { NodeServer } from '../../server/types.js';
+import type { Waiting } from '../../store/command.js';
+import { ErrorReply, NULL_ARRAY, type Reply } from '../../store/reply.js';
+import type { BucketDescription } from '../../store/types.js';
+import type { RightsGuard } from '../access/rights-guard.js';
 import type { CollectionCall } from './collection-call.js';
-import { errorOfReply } from './gateway.js';
+import { toQuoinError } from './gateway.js';
 
 const READY = 1;
 
@@ -34,7 +34,7 @@ class DryRoute implements Route {
   }
 }
 
-export interface TurnWish {
+export interface ReadinessWait {
   readonly bucket: BucketDescription;
   readonly call: CollectionCall;
   readonly waitMs: number;
@@ -45,9 +45,9 @@ export interface TurnWish {
 }
 
 /** Resolves to true when the command would return an element or fail, and to false on timeout. Rejects with `QuoinError`. */
-export async function awaitTurn(
+export async function waitUntilReady(
   node: NodeServer,
-  { bucket, call, waitMs, signal, guard }: TurnWish,
+  { bucket, call, waitMs, signal, guard }: ReadinessWait,
 ): Promise<boolean> {
   const { definition, args } = call;
   const waiting = definition.waitingOf?.(args);
@@ -69,6 +69,6 @@ export async function awaitTurn(
   signal?.removeEventListener('abort', end);
   if (guard !== undefined) await node.data.channels.mapBarrier.wait();
   guard?.check();
-  if (reply instanceof ErrorReply) throw errorOfReply(reply);
+  if (reply instanceof ErrorReply) throw toQuoinError(reply);
   return reply === READY;
 }

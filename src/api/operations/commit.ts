@@ -1,0 +1,75 @@
+/**
+ * Commits conditions and commands on keys of one slot as one entry of the log. No command runs if a condition fails or the fencing
+ * token has lost its lock.
+ */
+import { placesOf } from '../../base/key-places.js';
+import { EMPTY } from '../../store/arguments.js';
+import { ErrorReply, isArrayReply, NullArray, type Reply } from '../../store/reply.js';
+import { encodeTransaction } from '../../store/transaction.js';
+import type { BucketDescription } from '../../store/types.js';
+import { checkFencingSupport } from './fencing.js';
+import {
+  type Gateway,
+  type PreparedCommand,
+  type SubmitOptions,
+  submit,
+  toQuoinError,
+  unexpectedReply,
+} from './gateway.js';
+
+/** The condition and the commands for one key. */
+export interface CommitStep {
+  readonly key: Buffer;
+  /** The version that the key must have, or 0 if the key must be absent. */
+  readonly version?: number | undefined;
+  readonly commands: readonly PreparedCommand[];
+}
+
+interface CommitOptions extends Pick<SubmitOptions, 'session' | 'token'> {
+  /** Returns the protocol's own message for a step whose key is in another slot than the first. */
+  readonly describeCrossSlot?: (index: number) => string;
+}
+
+/** Returns the arguments of `quoin.exec`, which include the fencing token, or the error that rejects the commit. */
+export function encodeCommit(
+  bucket: BucketDescription,
+  steps: readonly CommitStep[],
+  { token, describeCrossSlot }: CommitOptions,
+): Buffer[] | ErrorReply {
+  const error = token === undefined ? undefined : checkFencingSupport(bucket);
+  if (error !== undefined) return error;
+  const places = placesOf(bucket);
+  const routingKey = steps[0]?.key ?? EMPTY;
+  const slot = places.slotOf(routingKey);
+  const stray = steps.findIndex(({ key }) => places.slotOf(key) !== slot);
+  if (stray > 0)
+    return ErrorReply.of(
+      'CROSS_SLOT',
+      describeCrossSlot?.(stray) ?? 'the keys of a transaction must live in one slot',
+    );
+  const bucketId = bucket.id;
+  const watched = steps.flatMap(({ key, version }) =>
+    version === undefined ? [] : { bucketId, key, version },
+  );
+  const commands = steps.flatMap((step) =>
+    step.commands.map(({ definition, args }) => ({ bucketId, definition, args })),
+  );
+  return encodeTransaction(routingKey, watched, commands, token);
+}
+
+/** Resolves to the replies of each step's commands, which may be errors, or to undefined if a condition failed. */
+export async function commitSteps(
+  gateway: Pick<Gateway, 'node'>,
+  bucket: BucketDescription,
+  steps: readonly CommitStep[],
+  options: CommitOptions = {},
+): Promise<Reply[][] | undefined> {
+  const args = encodeCommit(bucket, steps, options);
+  if (args instanceof ErrorReply) throw toQuoinError(args);
+  const replies = await submit(gateway, 'quoin.exec', bucket, args, { session: options.session });
+  if (replies instanceof NullArray) return undefined;
+  const count = steps.reduce((sum, { commands }) => sum + commands.length, 0);
+  if (!isArrayReply(replies) || replies.length !== count) throw unexpectedReply('quoin.exec');
+  let next = 0;
+  return steps.map(({ commands }) => commands.map(() => replies[next++]!));
+}

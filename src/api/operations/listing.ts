@@ -1,0 +1,60 @@
+/** Reads one page of a bucket: keys in the order of their slots (list), or entries in the order of their keys (range). */
+import type { ReadConsistency } from '../../replication/request.js';
+import { type RangeAnswer, type RangeQuery, rangeAnswerOf, rangeArguments } from '../../store/range-query.js';
+import { isArrayReply } from '../../store/reply.js';
+import type { BucketDescription } from '../../store/types.js';
+import type { OperationNeed } from '../access/access-control.js';
+import type { RightsGuard } from '../access/rights-guard.js';
+import { type Gateway, type SubmitOptions, submit, unexpectedReply } from './gateway.js';
+
+/** The store's cursor before the first page and after the last one. */
+const NO_CURSOR = '0';
+
+interface ListQuery {
+  /** The request for the first page has no cursor. */
+  readonly cursor: string | undefined;
+  readonly prefix: Buffer;
+  readonly limit: number;
+}
+
+interface RangeOptions {
+  readonly consistency: ReadConsistency;
+  /** Throws unless the caller has the right. */
+  readonly authorize: (need: OperationNeed) => void;
+  /** Fails the read if the caller of a stream has lost the right to list keys. */
+  readonly guard?: RightsGuard;
+}
+
+export const isListCursor = (text: string): boolean => /^\d{1,16}$/.test(text);
+
+/** A page may be short or empty. The last page has no cursor. */
+export async function readKeyPage(
+  gateway: Pick<Gateway, 'node'>,
+  bucket: BucketDescription,
+  { cursor = NO_CURSOR, prefix, limit }: ListQuery,
+  options?: SubmitOptions,
+): Promise<{ readonly keys: readonly Buffer[]; readonly cursor: string | undefined }> {
+  const args = [Buffer.from(cursor), prefix, Buffer.from(String(limit))];
+  const reply = await submit(gateway, 'quoin.list', bucket, args, options);
+  const [next, keys = null] = isArrayReply(reply) ? reply : [];
+  if (!Buffer.isBuffer(next) || !isArrayReply(keys) || !keys.every((key) => Buffer.isBuffer(key)))
+    throw unexpectedReply('quoin.list');
+  const text = next.toString();
+  return { keys, cursor: text === NO_CURSOR ? undefined : text };
+}
+
+/** A page with values needs the right to read each of its keys. */
+export async function readRangePage(
+  gateway: Pick<Gateway, 'node'>,
+  bucket: BucketDescription,
+  query: Omit<RangeQuery, 'token'>,
+  { consistency, authorize, guard }: RangeOptions,
+): Promise<RangeAnswer> {
+  const args = rangeArguments({ ...query, token: 0 });
+  const page = rangeAnswerOf(await submit(gateway, 'quoin.range', bucket, args, { consistency }));
+  if (page === undefined) throw unexpectedReply('quoin.range');
+  guard?.check();
+  if (query.withValues)
+    for (const { key } of page.entries) authorize({ right: 'get', bucket: bucket.name, key });
+  return page;
+}
