@@ -5,22 +5,26 @@
 import type { Logger } from '../base/logger.js';
 import type { ReplicatedLogs } from '../replication/log/replicated-logs.js';
 import type { EventualBuckets } from '../replication/quorum/eventual-buckets.js';
-import type { NodeCounters } from './types.js';
 
 const LOOK_MS = 1000;
 /** A failing disk damages many records, so one line reports all repairs since the previous one. */
 const REPORT_MS = 10_000;
 
-export type DamageCounters = Pick<
-  NodeCounters,
-  | 'recordsRepaired'
-  | 'damagedParts'
-  | 'lostParts'
-  | 'slotsRepaired'
-  | 'slotsMissing'
-  | 'slotsWrong'
-  | 'slotsUndecided'
->;
+export interface DamageCounters {
+  /** Damaged records on this node's disk that were repaired from other replicas or from the log. */
+  readonly recordsRepaired: number;
+  /** Records, and ranges of records, that are damaged here, and the number of those that no replica has any more. */
+  readonly damagedParts: number;
+  readonly lostParts: number;
+  /** Slots that were copied again from other members of their groups, and are durable. */
+  readonly slotsRepaired: number;
+  /** Slots that are still to be copied. This node serves no requests for them. */
+  readonly slotsMissing: number;
+  /** Slots whose content differed from that of most replicas. */
+  readonly slotsWrong: number;
+  /** Slots that differ between replicas without a majority for any content. */
+  readonly slotsUndecided: number;
+}
 
 export interface DamageWatchOptions {
   readonly logs: ReplicatedLogs;

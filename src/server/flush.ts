@@ -5,23 +5,35 @@
  * majority of the nodes that decide the map.
  */
 import { QuoinError } from '../base/errors.js';
+import type { KnownMap } from '../cluster/known-map.js';
 import { oneOf } from '../replication/gathering.js';
-import type { Request } from '../replication/request.js';
+import type { EventualBuckets } from '../replication/quorum/eventual-buckets.js';
+import type { Request, Route } from '../replication/request.js';
 import { replicationOf } from '../store/replication/index.js';
 import { ErrorReply, OK, type Reply } from '../store/reply.js';
 import type { BucketDescription } from '../store/types.js';
-import type { Router, RouterParts } from './router.js';
 
 const CLOCK_BEHIND = ErrorReply.of(
   'CLOCK_DRIFT',
   'the bucket holds records of a node whose clock is too far ahead of the clock of this one; nothing was flushed',
 );
 
+export interface FlushParts {
+  readonly known: Pick<KnownMap, 'bucketsByName'>;
+  readonly eventual: Pick<EventualBuckets, 'fence'>;
+  readonly topology: { readonly buckets: { flush(name: string, version: number): Promise<unknown> } };
+}
+
+interface FlushRouter {
+  routesOf(bucket: BucketDescription): ReadonlyMap<number, Route>;
+  toAll(request: Request): void;
+}
+
 /** Handles a flush that concerns more than the logs of its bucket's replication. Returns false for all other requests. */
 export function flushElsewhere(
   request: Request,
-  { eventual, known, topology }: Pick<RouterParts, 'eventual' | 'known' | 'topology'>,
-  router: Pick<Router, 'routesOf' | 'toAll'>,
+  { eventual, known, topology }: FlushParts,
+  router: FlushRouter,
 ): boolean {
   const { definition, bucket, completion } = request;
   if (definition.name !== 'flushdb' && definition.name !== 'flushall') return false;

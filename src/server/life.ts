@@ -19,6 +19,7 @@ import { describeObstacles, type Obstacle } from '../replication/obstacle.js';
 import { hasLeft, hasNode } from '../topology/managed/departure.js';
 import { missingBuckets } from './configuration/buckets.js';
 import type { NodeConfiguration } from './configuration/types.js';
+import type { LifeControl } from './life-control.js';
 import { NodeParts, type NodeResources } from './parts.js';
 import { type Ticked, TickPace } from './tick-pace.js';
 import type { ClientTraffic } from './traffic/client-traffic.js';
@@ -66,7 +67,7 @@ const WAITING_REPORTED_AFTER_MS = 5000;
 /** Requests may wait slightly longer than the longest time-out of a quorum. */
 const ACTIVE_MARGIN_MS = 1000;
 
-export class NodeLife implements Ticked {
+export class NodeLife implements Ticked, LifeControl {
   readonly parts: NodeParts;
   readonly startedAtMs: number;
   phase: NodeState['phase'] = 'starting';

@@ -6,11 +6,21 @@
  */
 import { asError, QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import type { BucketChanges } from '../cluster/map.js';
+import type { Conditions } from '../replication/conditions.js';
 import type { Request, Route } from '../replication/request.js';
 import { replicationOf } from '../store/replication/index.js';
 import { ErrorReply } from '../store/reply.js';
 import type { BucketDescription } from '../store/types.js';
-import type { Router, RouterParts } from './router.js';
+
+export interface LogsWaitParts {
+  readonly conditions: Pick<Conditions, 'until'>;
+  readonly topology: { readonly buckets: { update(name: string, changes: BucketChanges): Promise<unknown> } };
+}
+
+interface RouteSource {
+  routesOf(bucket: BucketDescription): ReadonlyMap<number, Route>;
+}
 
 interface HeldRequest {
   readonly request: Request;
@@ -18,12 +28,12 @@ interface HeldRequest {
 }
 
 export class LogsWait {
-  readonly #parts: Pick<RouterParts, 'conditions' | 'topology'>;
-  readonly #router: Pick<Router, 'routesOf'>;
+  readonly #parts: LogsWaitParts;
+  readonly #router: RouteSource;
   /** Held requests by replication. */
   readonly #held = new Map<string, HeldRequest[]>();
 
-  constructor(parts: Pick<RouterParts, 'conditions' | 'topology'>, router: Pick<Router, 'routesOf'>) {
+  constructor(parts: LogsWaitParts, router: RouteSource) {
     this.#parts = parts;
     this.#router = router;
   }

@@ -52,7 +52,7 @@ import { DamageWatch } from './damage-watch.js';
 import { ClusterRoom } from './disk-room/cluster-room.js';
 import type { RoomWatch } from './disk-room/room-watch.js';
 import { ClusterLevel } from './levels/cluster-level.js';
-import type { NodeLife } from './life.js';
+import type { LifeControl } from './life-control.js';
 import { Links } from './links.js';
 import { LoadMeter } from './load-meter.js';
 import type { Mirror } from './mirror/mirror.js';
@@ -164,7 +164,7 @@ export class NodeParts {
       users,
       skippedCommands,
     }: NodeResources,
-    life: NodeLife,
+    life: LifeControl,
   ) {
     const { clock } = env;
     const { cluster, storage } = configuration;

@@ -8,16 +8,38 @@ import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import { encodeMap } from '../cluster/map-codec.js';
 import type { MessageKind } from '../peers/frame.js';
 import type { Hello } from '../peers/hello.js';
+import type { Membership } from '../peers/membership.js';
 import type { PeerHandlers } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
+import type { Leaders } from '../replication/log/leaders.js';
+import type { Pump } from '../replication/pump.js';
+import type { ReplicationRuntime } from '../replication/runtime.js';
 import { secondProcess } from '../topology/managed/own-entry.js';
-import { agreesWithHello, followFrame, isAtItsAddress } from './levels/level-gate.js';
-import type { NodeLife } from './life.js';
-import type { NodeParts } from './parts.js';
+import type { Topology } from '../topology/topology.js';
+import type { Backups } from './backup/index.js';
+import type { Channels } from './channels/channels.js';
+import type { Continuity } from './continuity.js';
+import { agreesWithHello, followFrame, isAtItsAddress, type LevelGateParts } from './levels/level-gate.js';
+import type { LifeControl } from './life-control.js';
+import type { Links } from './links.js';
+import type { PeerMessages } from './peer-messages.js';
 import type { Starts } from './starts.js';
 
 /** Maximum number of impostors that are logged. */
 const MOST_IMPOSTORS = 100;
+
+interface PeerListenerParts extends LevelGateParts {
+  readonly topology: Topology;
+  readonly continuity: Continuity;
+  readonly messages: PeerMessages;
+  readonly runtimes: readonly ReplicationRuntime[];
+  readonly membership: Membership;
+  readonly leaders: Leaders;
+  readonly pump: Pump;
+  readonly backups: Backups;
+  readonly channels: Channels;
+  readonly links: Links;
+}
 
 export interface PeerListenerOptions {
   readonly self: NodeDescription;
@@ -28,15 +50,15 @@ export interface PeerListenerOptions {
 
 export class PeerListener implements PeerHandlers {
   /** The parts are looked up when an event occurs, because the links are created before most of them. */
-  readonly #parts: NodeParts;
-  readonly #life: NodeLife;
+  readonly #parts: PeerListenerParts;
+  readonly #life: LifeControl;
   readonly #options: PeerListenerOptions;
   /** Impostors that were already logged. */
   readonly #impostors = new Set<string>();
   /** The encoded map, which every new link starts with. It is kept because encoding a large map takes long. */
   #encoded: { readonly map: ClusterMap; readonly text: string } | undefined;
 
-  constructor(parts: NodeParts, life: NodeLife, options: PeerListenerOptions) {
+  constructor(parts: PeerListenerParts, life: LifeControl, options: PeerListenerOptions) {
     this.#parts = parts;
     this.#life = life;
     this.#options = options;

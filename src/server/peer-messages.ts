@@ -1,9 +1,12 @@
 /** Passes each message of a peer to the part of the node that handles it. */
 import { MESSAGE, type MessageKind } from '../peers/frame.js';
+import type { Membership } from '../peers/membership.js';
 import type { NodeId } from '../protocol/log-core.js';
+import type { Leaders } from '../replication/log/leaders.js';
+import type { Pump } from '../replication/pump.js';
 import type { MessageReceiver } from '../replication/runtime.js';
-import type { NodeLife } from './life.js';
-import type { NodeParts } from './parts.js';
+import type { ClusterRoom } from './disk-room/cluster-room.js';
+import type { LifeControl } from './life-control.js';
 
 /** Messages that idle nodes exchange. */
 const UPKEEP: ReadonlySet<MessageKind> = new Set([
@@ -14,12 +17,32 @@ const UPKEEP: ReadonlySet<MessageKind> = new Set([
   MESSAGE.mapRequest,
 ]);
 
+/** The parts of a node that receive messages. */
+interface ReceivingParts {
+  readonly logs: MessageReceiver;
+  readonly eventual: MessageReceiver;
+  readonly failovers: MessageReceiver;
+  readonly topology: MessageReceiver;
+  readonly backups: MessageReceiver;
+  readonly rebalancer: MessageReceiver;
+  readonly channels: MessageReceiver;
+  readonly watches: MessageReceiver;
+  readonly reports: MessageReceiver;
+  readonly waits: MessageReceiver;
+  readonly busy: MessageReceiver;
+  readonly clusterLevel: { readonly releases: MessageReceiver };
+  readonly leaders: Leaders;
+  readonly room: ClusterRoom;
+  readonly membership: Membership;
+  readonly pump: Pump;
+}
+
 export class PeerMessages {
-  readonly #parts: NodeParts;
-  readonly #life: NodeLife;
+  readonly #parts: ReceivingParts;
+  readonly #life: LifeControl;
   readonly #receivers = new Map<MessageKind, MessageReceiver>();
 
-  constructor(parts: NodeParts, life: NodeLife) {
+  constructor(parts: ReceivingParts, life: LifeControl) {
     this.#parts = parts;
     this.#life = life;
     const { logs, eventual, failovers, topology, backups, rebalancer, channels, watches, reports } = parts;

@@ -9,11 +9,9 @@ import { invariant } from '../base/errors.js';
 import { placesOf } from '../base/key-places.js';
 import { SLOT_COUNT, slotOfToken } from '../base/slots.js';
 import type { KnownMap } from '../cluster/known-map.js';
-import type { BucketChanges, ClusterMap } from '../cluster/map.js';
+import type { ClusterMap } from '../cluster/map.js';
 import type { Clock } from '../env/env.js';
-import type { Conditions } from '../replication/conditions.js';
 import { Gathering, oneOf } from '../replication/gathering.js';
-import type { EventualBuckets } from '../replication/quorum/eventual-buckets.js';
 import type { Request, Route } from '../replication/request.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
 import type { CommandDefinition } from '../store/command.js';
@@ -28,10 +26,10 @@ import { slotRangesOf } from '../store/slot-ranges.js';
 import { tagOfSlots } from '../store/slots/slot-table.js';
 import { SLOT_MOVED } from '../store/state-machine.js';
 import type { BucketDescription } from '../store/types.js';
-import { flushElsewhere } from './flush.js';
+import { type FlushParts, flushElsewhere } from './flush.js';
 import { KeyWalk } from './key-walk.js';
 import { type LargeRequestParts, LargeRequests, type Sender } from './large-requests/large-requests.js';
-import { LogsWait } from './logs-wait.js';
+import { LogsWait, type LogsWaitParts } from './logs-wait.js';
 import { RangeWalk } from './range-walk.js';
 import { TICK_MS } from './tick-pace.js';
 
@@ -41,21 +39,14 @@ const MOST_TRIES = 500;
 /** The pseudo-slot of a command that goes to all groups. */
 const ALL_SLOTS = -1;
 
-export interface RouterParts extends LargeRequestParts {
+export interface RouterParts extends LargeRequestParts, FlushParts, LogsWaitParts {
   readonly clock: Pick<Clock, 'setTimer' | 'defer' | 'monotonicMs'>;
   readonly known: Pick<KnownMap, 'bucketsByName'> & {
     readonly current: Pick<ClusterMap, 'slotOwners'> | undefined;
   };
   readonly runtimes: readonly Pick<ReplicationRuntime, 'replication' | 'routes'>[];
-  readonly eventual: Pick<EventualBuckets, 'fence'>;
-  readonly conditions: Pick<Conditions, 'until'>;
   /** Changes buckets in the cluster map (`BucketAdministration`). */
-  readonly topology: {
-    readonly buckets: {
-      update(name: string, changes: BucketChanges): Promise<unknown>;
-      flush(name: string, version: number): Promise<unknown>;
-    };
-  };
+  readonly topology: FlushParts['topology'] & LogsWaitParts['topology'];
 }
 
 export class Router implements Sender {

@@ -23,6 +23,7 @@ import type {
 } from '../topology/topology.js';
 import type { BackupProgress, BackupRequest } from './backup/index.js';
 import type { Channels } from './channels/channels.js';
+import type { DamageCounters } from './damage-watch.js';
 import type { RoomState } from './disk-room/room-watch.js';
 import type { LevelStatus } from './levels/cluster-level.js';
 import type { RateHistory } from './rates/rate-history.js';
@@ -35,14 +36,9 @@ import type { LogPositions, WrittenKeys } from './written-keys.js';
 
 export type { BucketChanges, BucketSpecification } from '../cluster/map.js';
 
-export interface NodeCounters {
+export interface NodeCounters extends DamageCounters {
   readonly startedAtMs: number;
   readonly commandsProcessed: number;
-  /** Damaged records on this node's disk that were repaired from other replicas or from the log. */
-  readonly recordsRepaired: number;
-  /** Records, and ranges of records, that are damaged here, and the number of those that no replica has any more. */
-  readonly damagedParts: number;
-  readonly lostParts: number;
   readonly commandsForwarded: number;
   readonly reads: number;
   readonly writes: number;
@@ -50,14 +46,6 @@ export interface NodeCounters {
   /** Keys that the replicas on this node have removed because of their TTL, and because of the bounds of their bucket. */
   readonly expiredKeys: number;
   readonly evictedKeys: number;
-  /** Slots that were copied again from other members of their groups, and are durable. */
-  readonly slotsRepaired: number;
-  /** Slots that are still to be copied. This node serves no requests for them. */
-  readonly slotsMissing: number;
-  /** Slots whose content differed from that of most replicas. */
-  readonly slotsWrong: number;
-  /** Slots that differ between replicas without a majority for any content. */
-  readonly slotsUndecided: number;
   /** Size of the keys and values that were read in the background to find damage. */
   readonly scrubbedBytes: number;
   readonly elections: number;

@@ -12,37 +12,8 @@ import { LIMITS } from '../../base/limits.js';
 import type { Timer } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { BackupParts } from './index.js';
 import type { BackupSource } from './source.js';
-
-/**
- * The request types. `run` is a random string that identifies the backup. `group` is the number of one of the group's logs.
- * `pauseMs` is for logs to which all members propose (`replication/log/open-cuts.ts`).
- */
-export type Question =
-  /** Requests to the leader of a group: `hold` pauses its writes, `cut` makes a cut and starts a copy, and `end` cancels both. */
-  | { readonly ask: 'hold'; readonly run: string; readonly group: number; readonly forMs: number }
-  | {
-      readonly ask: 'cut';
-      readonly run: string;
-      readonly group: number;
-      readonly buckets: readonly number[];
-      readonly follows: boolean;
-      readonly pauseMs?: number | undefined;
-    }
-  /** Makes another cut for a copy that follows the cluster. Changes before the cut belong to this moment. */
-  | {
-      readonly ask: 'mark';
-      readonly run: string;
-      readonly group: number;
-      readonly moment: number;
-      readonly pauseMs?: number | undefined;
-    }
-  | { readonly ask: 'end'; readonly run: string; readonly group: number }
-  /** Requests the next records of a copy. */
-  | { readonly ask: 'next'; readonly run: string; readonly group: number }
-  /** Requests a replica's records of an eventual bucket for a range of slots. `to` is exclusive. */
-  | { readonly ask: 'slots'; readonly bucket: number; readonly from: number; readonly to: number };
+import type { BackupParts, Question } from './types.js';
 
 interface Asked {
   readonly to: NodeId;

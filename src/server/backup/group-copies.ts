@@ -11,9 +11,9 @@ import type { NodeId } from '../../protocol/log-core.js';
 import type { RecordBlock } from '../../store/record-copies.js';
 import { replicationNamed } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
-import type { BackupCalls, Question } from './calls.js';
-import type { BackupParts } from './index.js';
+import type { BackupCalls } from './calls.js';
 import { nextBlock } from './source.js';
+import type { BackupParts, Question } from './types.js';
 
 /** All groups usually hold their writes within a few milliseconds. */
 const FIRST_HOLD_MS = 50;

@@ -23,10 +23,10 @@ import { haveEveryWrite, mergeAnswers } from '../../replication/quorum/slot-read
 import { FOLLOWED, type RecordBlock, writeRecord } from '../../store/record-copies.js';
 import { replicationOf } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
-import type { BackupCalls, Question } from './calls.js';
+import type { BackupCalls } from './calls.js';
 import { BackupEncoder } from './format.js';
 import { GroupCopies, type GroupPart } from './group-copies.js';
-import type { BackupParts } from './index.js';
+import type { BackupParts, Question } from './types.js';
 
 const ANSWER_TIMEOUT_MS = 15_000;
 /** How long the search for enough replicas of a slot may take. */

@@ -13,8 +13,7 @@ import type { NodeId } from '../../protocol/log-core.js';
 import type { DataReplica } from '../../replication/log/data-replica.js';
 import { groupOfLog } from '../../replication/log/log-protocol.js';
 import type { GroupCopy, RecordBlock } from '../../store/record-copies.js';
-import type { Question } from './calls.js';
-import type { BackupParts } from './index.js';
+import type { BackupParts, Question } from './types.js';
 
 const FORGOTTEN_AFTER_MS = 60_000;
 /** Maximum number of concurrent copies on one node, because each slows down writes. */

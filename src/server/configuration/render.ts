@@ -1,5 +1,6 @@
 /** Writes a configuration as a file with every key, the inverse of `parse.ts`. Secrets are left out. */
-import type { BucketSpecification } from '../types.js';
+
+import type { BucketSpecification } from '../../cluster/map.js';
 import type { NodeConfiguration, SecurityConfiguration } from './types.js';
 import { formatDuration, formatSize } from './units.js';
 

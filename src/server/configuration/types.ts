@@ -4,7 +4,7 @@
  */
 
 import { LIMITS } from '../../base/limits.js';
-import type { NodeRole } from '../../cluster/map.js';
+import type { BucketSpecification, NodeRole } from '../../cluster/map.js';
 import { DEFAULT_ENGINE } from '../../engine/engines.js';
 import type { SyncMode } from '../../log/types.js';
 import type { PlacementName } from '../../placement/index.js';
@@ -13,7 +13,6 @@ import type { TlsConfiguration } from '../../security/node-tls.js';
 import { FIRST_STANDING_ID } from '../../store/types.js';
 import type { TopologyName } from '../../topology/names.js';
 import type { ShardDescription } from '../../topology/static/shards.js';
-import type { BucketSpecification } from '../types.js';
 
 /** `auto` measures the disk and chooses. The other two force how the log is synced. */
 export type ConfiguredSyncStrategy = 'auto' | 'blocking' | 'background';

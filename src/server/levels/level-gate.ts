@@ -2,12 +2,26 @@
 
 import { asError } from '../../base/errors.js';
 import { FIRST_LEVEL, speaksLevel, wrongVersion } from '../../base/levels.js';
+import type { NodeLevel } from '../../base/node-level.js';
+import type { KnownMap } from '../../cluster/known-map.js';
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
 import { clusterIdIn } from '../../cluster/map-codec.js';
 import type { Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { NodeLife } from '../life.js';
-import type { NodeParts } from '../parts.js';
+import type { ClusterLevel } from './cluster-level.js';
+
+export interface LevelGateParts {
+  readonly level: NodeLevel;
+  readonly known: KnownMap;
+  readonly clusterLevel: ClusterLevel;
+}
+
+/** What the gate needs of the node's lifecycle. */
+interface GatedLife {
+  /** The map found on disk at startup. */
+  readonly storedMap: ClusterMap | undefined;
+  fail(error: Error): void;
+}
 
 const CLUSTER = 'the cluster';
 
@@ -26,7 +40,7 @@ export function isAtItsAddress(
 }
 
 /** Handles a frame of a higher level than this node uses. Returns false if this node has failed as a result. */
-export function followFrame(parts: NodeParts, life: NodeLife, from: NodeId, level: number): boolean {
+export function followFrame(parts: LevelGateParts, life: GatedLife, from: NodeId, level: number): boolean {
   try {
     parts.level.reach({ name: CLUSTER, level, version: parts.clusterLevel.releaseOf(from)?.version });
     return true;
@@ -40,7 +54,12 @@ export function followFrame(parts: NodeParts, life: NodeLife, from: NodeId, leve
  * Handles the hello of a node with the same cluster name. Returns false if one of the two cannot be in the cluster; nothing else
  * in the hello may be used then. The other node still gets a response, from which it learns the same.
  */
-export function agreesWithHello(parts: NodeParts, life: NodeLife, hello: Hello, speaks: boolean): boolean {
+export function agreesWithHello(
+  parts: LevelGateParts,
+  life: GatedLife,
+  hello: Hello,
+  speaks: boolean,
+): boolean {
   const { release, inUse } = parts.level;
   const { node, map, level = FIRST_LEVEL } = hello;
   const own = parts.known.current ?? life.storedMap;

@@ -14,8 +14,8 @@ import type { KeyListener } from '../../store/feed/change-feed.js';
 import { commandById } from '../../store/registry.js';
 import { Line, type Supply, type Waiter } from './line.js';
 import type { Joining, WaitNotice, WaitRequest } from './messages.js';
+import type { WaitsHost } from './types.js';
 import { RENEW_MS } from './wait.js';
-import type { WaitsHost } from './waits.js';
 
 /** How long a queue waits for the result of a wake-up before it skips that node. */
 const TURN_MS = 500;

@@ -12,8 +12,8 @@ import type { NodeId } from '../../protocol/log-core.js';
 import type { Request, Route } from '../../replication/request.js';
 import type { CommandDefinition, Demand, Waiting } from '../../store/command.js';
 import { isArrayReply, NULL_ARRAY, NullArray, type Reply } from '../../store/reply.js';
-import type { WaitNotice } from './messages.js';
-import type { Waits } from './waits.js';
+import type { WaitNotice, WaitRequest } from './messages.js';
+import type { WaitsHost } from './types.js';
 
 /** How often a wait renews its queue entry at the leader. */
 export const RENEW_MS = 10_000;
@@ -36,12 +36,22 @@ export interface Keeper {
   readonly logNumber: number;
 }
 
+/** What a wait needs of `Waits`, which has all blocked clients of the node. */
+interface WaitOwner {
+  readonly host: Pick<WaitsHost, 'clock'>;
+  /** Returns the leader that owns the wait's queue, or undefined if no leader is known. */
+  keeperOf(wait: Wait): Keeper | undefined;
+  send(keeper: Keeper, request: WaitRequest): void;
+  countWoken(wait: Wait, change: 1 | -1): void;
+  forget(wait: Wait): void;
+}
+
 export class Wait implements RunningWait {
   readonly number: number;
   readonly request: Request;
   readonly slot: number;
   isBlocked = false;
-  readonly #waits: Waits;
+  readonly #waits: WaitOwner;
   readonly #route: Route;
   #args: readonly Buffer[];
   #waiting: Waiting;
@@ -57,7 +67,14 @@ export class Wait implements RunningWait {
   #isDone = false;
 
   /** Attempts are submitted to `route`. */
-  constructor(waits: Waits, route: Route, number: number, request: Request, slot: number, waiting: Waiting) {
+  constructor(
+    waits: WaitOwner,
+    route: Route,
+    number: number,
+    request: Request,
+    slot: number,
+    waiting: Waiting,
+  ) {
     this.#waits = waits;
     this.#route = route;
     this.number = number;

@@ -6,14 +6,9 @@ import { decode, encode } from '../../base/codec.js';
 import { placesOf } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
 import { SLOT_COUNT } from '../../base/slots.js';
-import type { KnownMap } from '../../cluster/known-map.js';
-import type { Clock } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
-import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { Leaders } from '../../replication/log/leaders.js';
-import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
-import type { Pump, TurnParticipant } from '../../replication/pump.js';
+import type { TurnParticipant } from '../../replication/pump.js';
 import type { Request, Route } from '../../replication/request.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
 import { slotOfKeys } from '../../store/command-keys.js';
@@ -21,6 +16,7 @@ import { replicationOf } from '../../store/replication/index.js';
 import { ErrorReply } from '../../store/reply.js';
 import { LineKeeper } from './line-keeper.js';
 import { type WaitNotice, type WaitRequest, waitNotice, waitRequest } from './messages.js';
+import type { WaitsHost } from './types.js';
 import { type Keeper, type RunningWait, Wait } from './wait.js';
 
 /** How often the waits are checked for messages that they have to resend. */
@@ -31,16 +27,6 @@ const WORD_BYTES = 256;
 const TOO_MANY = ErrorReply.of('OVERLOADED', 'too many commands wait at this node');
 const DROPPED = ErrorReply.of('UNKNOWN_BUCKET', 'the bucket was dropped');
 const STOPPING = ErrorReply.of('SHUTTING_DOWN', 'the node is stopping');
-
-export interface WaitsHost {
-  readonly clock: Clock;
-  readonly self: NodeId;
-  readonly peers: PeerHub;
-  readonly pump: Pump;
-  readonly known: KnownMap;
-  readonly leaders: Leaders;
-  readonly logs: ReplicatedLogs;
-}
 
 function sizeOf({ args }: Request): number {
   return args.reduce((sum, { length }) => sum + length + WORD_BYTES, 0);

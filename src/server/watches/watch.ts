@@ -10,18 +10,18 @@
 import { LIMITS } from '../../base/limits.js';
 import { TOKEN_END } from '../../base/slots.js';
 import { type Change, sizeOfChange } from '../../store/feed/change-history.js';
-import { FeedFollower, type FeedReader } from './feed-follower.js';
+import { FeedFollower, type FeedReader, type FollowedGroups } from './feed-follower.js';
 import {
   areInSameTerms,
   furthest,
   hasReached,
   isInDoubt,
   leftOf,
+  type PositionTexts,
   positionBefore,
   versionIn,
   type WatchPosition,
 } from './position.js';
-import type { WatchedBucket } from './watched-bucket.js';
 
 /**
  * Kinds of events:
@@ -46,12 +46,27 @@ export interface GroupEvent extends WatchEvent {
 const NONE: never[] = [];
 const NO_FLOOR: WatchPosition = { groups: [], readTo: TOKEN_END };
 
+/** What a watcher needs of its `WatchedBucket`. */
+interface WatchOwner {
+  readonly groups: FollowedGroups;
+  readonly texts: PositionTexts;
+  /** The follower that all live watchers share. */
+  readonly follower: FeedFollower;
+  /** The position of that follower. */
+  readonly position: WatchPosition | undefined;
+  readonly settling: Set<Watch>;
+  readonly seeking: Set<Watch>;
+  catchUp(watch: Watch): void;
+  caughtUp(watch: Watch): void;
+  remove(watch: Watch): void;
+}
+
 export class Watch implements FeedReader {
   /** The key prefix, as a latin-1 string. */
   readonly prefix: string;
   /** See `FeedReader`. */
   basis: WatchPosition | undefined;
-  readonly #bucket: WatchedBucket;
+  readonly #bucket: WatchOwner;
   readonly #onEvents: () => void;
   #waiting: WatchEvent[] = NONE;
   #waitingBytes = 0;
@@ -73,7 +88,7 @@ export class Watch implements FeedReader {
   #isSearchLost = false;
 
   /** `onEvents` is called when there is something to take. */
-  constructor(bucket: WatchedBucket, prefix: string, onEvents: () => void) {
+  constructor(bucket: WatchOwner, prefix: string, onEvents: () => void) {
     this.#bucket = bucket;
     this.prefix = prefix;
     this.#onEvents = onEvents;
