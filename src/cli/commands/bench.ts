@@ -1,6 +1,7 @@
 /** `quoin bench`: passes its arguments to the load generator, which is loaded only when this command runs. */
 import type { Command } from 'commander';
 import type { CliContext } from '../io.js';
+import { loadTool } from '../load-tool.js';
 
 const OPTIONS = `
 Options:
@@ -52,7 +53,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     .configureHelp({ visibleArguments: () => [], visibleOptions: () => [] })
     .addHelpText('after', OPTIONS)
     .action(async (words: string[]) => {
-      const { runBenchCommand } = await import('../../../bench/main.js');
+      const { runBenchCommand } = await loadTool('bench');
       context.exitCode = await runBenchCommand(words);
     });
 }

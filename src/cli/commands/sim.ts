@@ -1,6 +1,7 @@
 /** `quoin sim`: passes its arguments to the simulator, which is loaded only when this command runs. */
 import type { Command } from 'commander';
 import type { CliContext } from '../io.js';
+import { loadTool } from '../load-tool.js';
 
 const OPTIONS = `
 Options:
@@ -29,7 +30,7 @@ export function addSimCommand(program: Command, context: CliContext): void {
     .configureHelp({ visibleArguments: () => [], visibleOptions: () => [] })
     .addHelpText('after', OPTIONS)
     .action(async (words: string[]) => {
-      const { runSimCommand } = await import('../../../sim/main.js');
+      const { runSimCommand } = await loadTool('sim');
       context.exitCode = await runSimCommand(words);
     });
 }
