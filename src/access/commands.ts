@@ -210,7 +210,7 @@ function add(
 
 for (const definition of ALL_COMMANDS) {
   const { name, subcommands = [], inEventualBuckets, keyAccess, readsAnyKey, internal } = definition;
-  if (internal === true) continue;
+  if (internal) continue;
   const traits = { isFlush: inEventualBuckets === 'flush', keyAccess, readsAnyKey };
   add(name, subcommands.length === 0 ? categoriesOf(definition) : ['slow'], traits);
   for (const subcommand of subcommands) add(`${name}|${subcommand}`, categoriesOf(definition), traits);

@@ -147,7 +147,7 @@ export class Router implements Sender {
     return (
       !replicationOf(bucket).linearizable &&
       definition.split !== undefined &&
-      args.length > definition.split.wordsPerPart
+      args.length > definition.keyStep
     );
   }
 
@@ -192,18 +192,19 @@ export class Router implements Sender {
   }
 
   #split(request: Request, split: NonNullable<CommandDefinition['split']>): void {
-    const { wordsPerPart, merge } = split;
+    const { merge } = split;
     const { definition, args, bucket, completion } = request;
-    if (!definition.isWrite && wordsPerPart === 1) {
+    const { keyStep } = definition;
+    if (!definition.isWrite && keyStep === 1) {
       this.#splitRead(request, merge);
       return;
     }
-    const parts = args.length / wordsPerPart;
+    const parts = args.length / keyStep;
     const gathering = new Gathering(parts, (replies) =>
       completion.complete(oneOf(definition, replies, merge)),
     );
     for (let part = 0; part < parts; part++) {
-      const partArgs = args.slice(part * wordsPerPart, (part + 1) * wordsPerPart);
+      const partArgs = args.slice(part * keyStep, (part + 1) * keyStep);
       // A client's sequence number identifies one command, so the parts use the node's own session.
       this.#toSlot(
         { ...request, args: partArgs, completion: gathering.part(part), session: undefined },

@@ -132,7 +132,7 @@ export class CommandRunner {
     const open = this.#buckets.get(bucketId);
     if (open === undefined) {
       // Control commands run before their bucket is open; all others need it.
-      if (definition.internal !== true || definition.scope !== 'all-groups') return unknownBucket(bucketId);
+      if (!definition.internal || definition.scope !== 'all-groups') return unknownBucket(bucketId);
       this.#closedContext.nowMs = this.logTimeMs;
       this.#closedContext.level = this.level;
       return definition.execute(this.#closedContext, args);
@@ -146,7 +146,7 @@ export class CommandRunner {
     open.context.seed = this.level >= 2 ? deriveSeed(this.version, position) : this.version;
     open.context.level = this.level;
     try {
-      const isWhole = reading || definition.internal === true || !open.keyspace.hasDamage;
+      const isWhole = reading || definition.internal || !open.keyspace.hasDamage;
       if (isWhole) return definition.execute(open.context, args);
       // The command may hit a damaged record after it has changed others, so its writes must be undoable.
       return allOrNothing(open.keyspace, FREE, () => definition.execute(open.context, args));

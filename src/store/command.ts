@@ -1,11 +1,12 @@
 /**
- * The definition of a command. Each command is one file in `commands/` that exports one `CommandDefinition`; the registry lists
- * them. Adding a command touches its file, the registry's list and its test.
+ * The definition of a command. Each command is one file in `commands/` that passes its fields to `defineCommand`; the
+ * registry lists them. Adding a command touches its file, the registry's list and its test.
  *
  * A command runs as part of the replicated state machine: `execute` is deterministic, depends only on its context and arguments,
  * and never throws for invalid input (it returns an `ErrorReply`).
  */
 
+import { invariant } from '../base/errors.js';
 import type { CollectionSizes } from './collections/collection-sizes.js';
 import type { EncodingLimits } from './collections/encoding-limits.js';
 import type { KeyShape } from './command-keys.js';
@@ -154,6 +155,7 @@ export interface CommandDefinition {
   readonly arity: number;
   /** The arity at level 1, for a command that has gained arguments since. */
   readonly firstLevelArity?: number;
+  /** `movablekeys` is added for a command with `keysOf`. */
   readonly flags: readonly CommandFlag[];
   /**
    * Positions of the keys, where the command name is 0. `lastKey` may count from the end (-1 is the last argument). A `firstKey`
@@ -192,8 +194,8 @@ export interface CommandDefinition {
   readonly complexity?: string;
   /** True: reading a key with this command does not count as a use. */
   readonly peeks?: boolean;
-  /** Not available to clients: used by HTTP, embedding and the node itself. */
-  readonly internal?: boolean;
+  /** Whether the command is hidden from clients: HTTP, embedding and the node itself use it. Derived: it has no `since`. */
+  readonly internal: boolean;
   /**
    * For a command that stores values without inspecting them: the offset from each key to its value in the arguments
    * (`pieces/pieced-run.ts`).
@@ -206,14 +208,15 @@ export interface CommandDefinition {
    * The number of arguments has been checked, but they may be invalid.
    */
   readonly estimateElements?: (sizes: CollectionSizes, args: readonly Buffer[]) => number;
-  /** True when it changes the state and must pass through the log. */
+  /** Whether the command changes the state and must pass through the log. Derived: it has the flag `write`. */
   readonly isWrite: boolean;
+  /** Derived for the categories of collections, where it is `collection`. */
   readonly inEventualBuckets: EventualUse;
   /**
    * For a multi-key command that may be split by key when its keys are in different slots (each part is atomic, the whole is
-   * not): the number of arguments in one part, and how to merge the parts' replies, which come in the order of the parts.
+   * not): how to merge the parts' replies, which come in the order of the parts. A part has `keyStep` arguments.
    */
-  readonly split?: { readonly wordsPerPart: number; readonly merge: (replies: readonly Reply[]) => Reply };
+  readonly split?: { readonly merge: (replies: readonly Reply[]) => Reply };
   /** For scope `all-groups`: merges the groups' replies. */
   readonly merge?: (replies: readonly Reply[], args: readonly Buffer[]) => Reply;
   /** For scope `cursor`: the token at which the command continues. */
@@ -255,4 +258,69 @@ export interface BucketCommand {
   readonly bucketId: number;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
+}
+
+/** The fields that the author of a command writes. `defineCommand` derives the others. */
+interface CommandFields extends Omit<CommandDefinition, 'isWrite' | 'internal' | 'inEventualBuckets'> {
+  readonly inEventualBuckets?: EventualUse;
+}
+
+const COLLECTION_CATEGORIES = new Set(['hash', 'list', 'set', 'sorted-set', 'stream', 'geo']);
+
+/** Every definition starts from these fields, so all share one hidden class and V8 reads them quickly on the path of each request. */
+const ALL_FIELDS: object = {
+  name: undefined,
+  id: undefined,
+  level: undefined,
+  arity: undefined,
+  firstLevelArity: undefined,
+  flags: undefined,
+  firstKey: undefined,
+  lastKey: undefined,
+  keyStep: undefined,
+  keysOf: undefined,
+  scope: undefined,
+  category: undefined,
+  since: undefined,
+  rightsCategories: undefined,
+  summary: undefined,
+  subcommands: undefined,
+  keyAccess: undefined,
+  readsAnyKey: undefined,
+  syntax: undefined,
+  complexity: undefined,
+  peeks: undefined,
+  internal: undefined,
+  valueAfterKey: undefined,
+  announcedBytes: undefined,
+  estimateElements: undefined,
+  isWrite: undefined,
+  inEventualBuckets: undefined,
+  split: undefined,
+  merge: undefined,
+  cursorToken: undefined,
+  resume: undefined,
+  validate: undefined,
+  withLimits: undefined,
+  checkSubcommand: undefined,
+  withoutKey: undefined,
+  onOtherClock: undefined,
+  timedFromArguments: undefined,
+  waitingOf: undefined,
+  execute: undefined,
+} satisfies Record<keyof CommandDefinition, undefined>;
+
+/** Completes a definition with the fields that follow from the others. */
+export function defineCommand(fields: CommandFields): CommandDefinition {
+  const { name, flags, category, since, keysOf } = fields;
+  const inEventualBuckets = COLLECTION_CATEGORIES.has(category) ? 'collection' : fields.inEventualBuckets;
+  invariant(inEventualBuckets !== undefined, `command ${name} says how it behaves in eventual buckets`);
+  return {
+    ...ALL_FIELDS,
+    ...fields,
+    flags: keysOf === undefined || flags.includes('movablekeys') ? flags : [...flags, 'movablekeys'],
+    isWrite: flags.includes('write'),
+    internal: since === undefined,
+    inEventualBuckets,
+  };
 }

@@ -32,10 +32,6 @@ export const EVERY_GROUP: Shape = { firstKey: 0, lastKey: 0, keyStep: 0, scope: 
 /** No key: the command runs in the group that holds the slot of its cursor. */
 export const AT_CURSOR: Shape = { firstKey: 0, lastKey: 0, keyStep: 0, scope: 'cursor' };
 
-/** What commands on hashes, lists, sets, sorted sets and streams have in common. */
-export const READS_COLLECTION = { isWrite: false, inEventualBuckets: 'collection' } as const;
-export const WRITES_COLLECTION = { isWrite: true, inEventualBuckets: 'collection' } as const;
-
 /** Returns the first error among the parts, which becomes the reply to the whole command. */
 export function firstError(replies: readonly Reply[]): ErrorReply | undefined {
   for (const reply of replies) if (reply instanceof ErrorReply) return reply;

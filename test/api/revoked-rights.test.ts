@@ -151,9 +151,7 @@ describe('a blocked command', () => {
   });
 
   test('of each kind is tried here', () => {
-    const blocking = ALL_COMMANDS.filter(
-      ({ waitingOf, internal }) => waitingOf !== undefined && internal !== true,
-    );
+    const blocking = ALL_COMMANDS.filter(({ waitingOf, internal }) => waitingOf !== undefined && !internal);
     expect(COMMANDS.map(({ name }) => name).sort()).toEqual(blocking.map(({ name }) => name).sort());
   });
 

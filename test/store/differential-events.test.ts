@@ -103,7 +103,7 @@ async function compareEvents(calls: readonly Call[]): Promise<void> {
 test('every write of Redis 7.0 takes part in the comparison', () => {
   const writes = ALL_COMMANDS.filter(
     ({ name, isWrite, internal, since = '' }) =>
-      isWrite && internal !== true && !name.startsWith('quoin.') && since < '7.1',
+      isWrite && !internal && !name.startsWith('quoin.') && since < '7.1',
   );
   expect(writes.map(({ name }) => name).filter((name) => !Object.hasOwn(MAKERS, name))).toEqual([]);
 });

@@ -124,7 +124,7 @@ function expectSame(name: string, words: readonly Word[], ours: unknown, theirs:
 
 /** Commands that Redis 7.0 has too. */
 const DATA_COMMANDS = ALL_COMMANDS.filter(
-  ({ internal, name, since = '' }) => internal !== true && !name.startsWith('quoin.') && since < '7.1',
+  ({ internal, name, since = '' }) => !internal && !name.startsWith('quoin.') && since < '7.1',
 );
 const FIRST_LEVEL_COMMANDS = DATA_COMMANDS.filter((definition) => levelOf(definition) === FIRST_LEVEL);
 const ALL_MAKERS: Makers = {

@@ -58,7 +58,7 @@ describe('the command registry', () => {
         expect(definition.firstKey > 0 || definition.keysOf !== undefined, name).toBe(true);
       if (scope === 'cursor') expect(definition.cursorToken, name).toBeDefined();
       // The node itself puts its control commands into one group's log.
-      if (scope === 'all-groups' && internal !== true) expect(definition.merge, name).toBeDefined();
+      if (scope === 'all-groups' && !internal) expect(definition.merge, name).toBeDefined();
       expect(definition.isWrite, name).toBe(definition.flags.includes('write'));
     }
   });

@@ -48,7 +48,7 @@ interface CollectionTarget {
 function findDefinition(name: Buffer | undefined): CommandDefinition {
   if (name === undefined) throw new QuoinError('WRONG_ARGUMENTS', 'the command is missing');
   const definition = commandByName(name.toString('latin1', 0, LONGEST_NAME_BYTES).toLowerCase());
-  if (definition !== undefined && definition.internal !== true && CATEGORIES.has(definition.category))
+  if (definition !== undefined && !definition.internal && CATEGORIES.has(definition.category))
     return definition;
   throw new QuoinError(
     'UNKNOWN_COMMAND',

@@ -1,11 +1,11 @@
 /** APPEND key value */
 import { LIMITS } from '../../base/limits.js';
 import { STRING_TOO_LARGE } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { findString, writeInto } from '../pieces/pieced-string.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const append: CommandDefinition = {
+export const append = defineCommand({
   ...ONE_KEY,
   name: 'append',
   id: 14,
@@ -16,7 +16,6 @@ export const append: CommandDefinition = {
   summary: 'Adds bytes to the end of a value; an absent key counts as empty.',
   syntax: 'key value',
   complexity: 'O(N) for N bytes of the new value',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
   execute(context, args) {
     const { keyspace } = context;
@@ -30,4 +29,4 @@ export const append: CommandDefinition = {
     if (old.value.length + tail.length > LIMITS.maxValueBytes) return STRING_TOO_LARGE;
     return writeInto(keyspace, key, old, old.value.length, tail);
   },
-};
+});

@@ -1,7 +1,7 @@
 /** BITCOUNT key [start end [BYTE | BIT]] */
 import { SYNTAX_ERROR } from '../arguments.js';
 import { type BitRange, bitRangeIn, parseBitRange } from '../bits.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -22,7 +22,7 @@ function countOnes(value: Buffer, { first, end }: BitRange): number {
   return count - ONES[value[lastByte]! & ((1 << (7 - ((end - 1) % 8))) - 1)]!;
 }
 
-export const bitcount: CommandDefinition = {
+export const bitcount = defineCommand({
   ...ONE_KEY,
   name: 'bitcount',
   id: 48,
@@ -33,7 +33,6 @@ export const bitcount: CommandDefinition = {
   summary: 'Counts the bits that are set in a value or a part of it.',
   syntax: 'key [start end [BYTE|BIT]]',
   complexity: 'O(N) for N bytes looked at',
-  isWrite: false,
   inEventualBuckets: 'read',
   validate(args) {
     // A start without an end is an error, unlike in BITPOS.
@@ -51,4 +50,4 @@ export const bitcount: CommandDefinition = {
     const range = value === undefined ? undefined : bitRangeIn(value, words);
     return value === undefined || range === undefined ? 0 : countOnes(value, range);
   },
-};
+});

@@ -1,9 +1,9 @@
 /** BITFIELD_RO key [GET type offset ...] */
 import { checkBitField, runBitField } from '../bit-fields.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const bitfieldRo: CommandDefinition = {
+export const bitfieldRo = defineCommand({
   ...ONE_KEY,
   name: 'bitfield_ro',
   id: 52,
@@ -14,8 +14,7 @@ export const bitfieldRo: CommandDefinition = {
   summary: 'Reads numbers of any width within a value.',
   syntax: 'key [GET encoding offset]...',
   complexity: 'O(1) for each operation',
-  isWrite: false,
   inEventualBuckets: 'read',
   validate: (args) => checkBitField(args, true),
   execute: (context, args) => checkBitField(args, true) ?? runBitField(context, args),
-};
+});

@@ -1,10 +1,10 @@
 /** BITFIELD key [GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value | INCRBY type offset increment ...] */
 import { isWord } from '../arguments.js';
 import { checkBitField, runBitField } from '../bit-fields.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const bitfield: CommandDefinition = {
+export const bitfield = defineCommand({
   ...ONE_KEY,
   name: 'bitfield',
   id: 51,
@@ -16,11 +16,10 @@ export const bitfield: CommandDefinition = {
   syntax:
     'key [GET encoding offset|([OVERFLOW (WRAP|SAT|FAIL)] (SET encoding offset value|INCRBY encoding offset increment))]...',
   complexity: 'O(1) for each operation, after O(N) to copy a value of N bytes',
-  isWrite: true,
   keyAccess: (args) => [
     args.slice(1).some((word) => isWord(word, 'SET') || isWord(word, 'INCRBY')) ? 'both' : 'read',
   ],
   inEventualBuckets: 'read-modify-write',
   validate: (args) => checkBitField(args, false),
   execute: runBitField,
-};
+});

@@ -1,7 +1,7 @@
 /** BITOP AND | OR | XOR | NOT destination source [source ...] */
 import { LIMITS } from '../../base/limits.js';
 import { EMPTY, isWord, SYNTAX_ERROR } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
 
 const ONE_SOURCE = ErrorReply.of('WRONG_ARGUMENTS', 'BITOP NOT must be called with a single source key.');
@@ -46,7 +46,7 @@ function combine(operation: Operation, sources: readonly Buffer[]): Buffer {
   return result;
 }
 
-export const bitop: CommandDefinition = {
+export const bitop = defineCommand({
   firstKey: 2,
   lastKey: -1,
   keyStep: 1,
@@ -60,7 +60,6 @@ export const bitop: CommandDefinition = {
   summary: 'Combines values bit by bit and stores the result.',
   syntax: 'operation destkey key...',
   complexity: 'O(N) for N bytes of all values',
-  isWrite: true,
   keyAccess: ['write', 'read'],
   inEventualBuckets: 'read-modify-write',
   validate(args) {
@@ -79,4 +78,4 @@ export const bitop: CommandDefinition = {
     else keyspace.put(destination, result, keyspace.defaultExpiryMs());
     return result.length;
   },
-};
+});

@@ -1,7 +1,7 @@
 /** BITPOS key bit [start [end [BYTE | BIT]]] */
 import { NOT_AN_INTEGER, parseInteger } from '../arguments.js';
 import { type BitRange, bitAt, bitRangeIn, parseBitRange, type RangeWords } from '../bits.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -27,7 +27,7 @@ function findBit(value: Buffer, bit: 0 | 1, { first, end }: BitRange): number {
   return -1;
 }
 
-export const bitpos: CommandDefinition = {
+export const bitpos = defineCommand({
   ...ONE_KEY,
   name: 'bitpos',
   id: 49,
@@ -38,7 +38,6 @@ export const bitpos: CommandDefinition = {
   summary: 'Finds the first bit that is set, or clear, in a value or a part of it.',
   syntax: 'key bit [start [end [BYTE|BIT]]]',
   complexity: 'O(N) for N bytes looked at',
-  isWrite: false,
   inEventualBuckets: 'read',
   validate(args) {
     const words = parse(args);
@@ -56,4 +55,4 @@ export const bitpos: CommandDefinition = {
     // Without an `end` argument, the value counts as padded with zeros on the right.
     return found === -1 && bit === 0 && range.end === undefined ? part.end : found;
   },
-};
+});

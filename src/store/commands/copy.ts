@@ -8,7 +8,7 @@ import { levelOf } from '../../base/levels.js';
 import { type Integer, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import { copyElements } from '../collections/copying.js';
 import { headIn, piecesIn } from '../collections/stored-value.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { PiecedString, stringUnder } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
 import { TWO_KEYS } from '../shapes.js';
@@ -37,7 +37,7 @@ function parse(args: readonly Buffer[]): CopyOptions | ErrorReply {
   return options;
 }
 
-export const copy: CommandDefinition = {
+export const copy = defineCommand({
   ...TWO_KEYS,
   name: 'copy',
   id: 40,
@@ -48,7 +48,6 @@ export const copy: CommandDefinition = {
   summary: 'Copies the value and expiry of a key to another key.',
   syntax: 'source destination [DB destination-db] [REPLACE]',
   complexity: 'O(N) for N elements of a collection, O(1) for a string',
-  isWrite: true,
   keyAccess: ['read', 'write'],
   inEventualBuckets: 'read-modify-write',
   validate(args) {
@@ -82,4 +81,4 @@ export const copy: CommandDefinition = {
     keyspace.putStored(args[1]!, copied, record.expiresAtMs);
     return 1;
   },
-};
+});

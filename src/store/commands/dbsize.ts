@@ -1,8 +1,8 @@
 /** DBSIZE: number of keys in the bucket, including expired ones that were not removed yet. */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { EVERY_GROUP, mergeSum } from '../shapes.js';
 
-export const dbsize: CommandDefinition = {
+export const dbsize = defineCommand({
   ...EVERY_GROUP,
   name: 'dbsize',
   id: 42,
@@ -14,10 +14,9 @@ export const dbsize: CommandDefinition = {
   summary: 'Counts the keys of the bucket.',
   syntax: '',
   complexity: 'O(1)',
-  isWrite: false,
   inEventualBuckets: 'scan',
   merge: mergeSum,
   execute(context) {
     return context.keyspace.keyCount();
   },
-};
+});

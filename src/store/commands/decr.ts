@@ -1,9 +1,9 @@
 /** DECR key */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { increment } from '../increment.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const decr: CommandDefinition = {
+export const decr = defineCommand({
   ...ONE_KEY,
   name: 'decr',
   id: 19,
@@ -14,10 +14,9 @@ export const decr: CommandDefinition = {
   summary: 'Subtracts one from an integer value.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: true,
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
   execute(context, args) {
     return increment(context, args[0]!, -1);
   },
-};
+});

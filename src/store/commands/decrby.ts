@@ -1,6 +1,6 @@
 /** DECRBY key decrement */
 import { INT64_MIN, NOT_AN_INTEGER, parseInteger, toInteger } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { increment } from '../increment.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -14,7 +14,7 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   return by === INT64_MIN ? OVERFLOW : undefined;
 }
 
-export const decrby: CommandDefinition = {
+export const decrby = defineCommand({
   ...ONE_KEY,
   name: 'decrby',
   id: 21,
@@ -25,7 +25,6 @@ export const decrby: CommandDefinition = {
   summary: 'Subtracts a number from an integer value.',
   syntax: 'key decrement',
   complexity: 'O(1)',
-  isWrite: true,
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
   validate: check,
@@ -35,4 +34,4 @@ export const decrby: CommandDefinition = {
     const by = parseInteger(args[1]!)!;
     return increment(context, args[0]!, typeof by === 'number' ? -by : toInteger(-by));
   },
-};
+});

@@ -1,8 +1,8 @@
 /** DEL key [key ...] */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ALL_KEYS, mergeSum } from '../shapes.js';
 
-export const del: CommandDefinition = {
+export const del = defineCommand({
   ...ALL_KEYS,
   name: 'del',
   id: 3,
@@ -13,12 +13,11 @@ export const del: CommandDefinition = {
   summary: 'Removes keys and returns how many there were.',
   syntax: 'key...',
   complexity: 'O(N) for N keys',
-  isWrite: true,
   inEventualBuckets: 'write',
-  split: { wordsPerPart: 1, merge: mergeSum },
+  split: { merge: mergeSum },
   execute(context, args) {
     let removed = 0;
     for (const key of args) if (context.keyspace.remove(key)) removed++;
     return removed;
   },
-};
+});

@@ -1,12 +1,12 @@
 /** DUMP key */
 
 import { levelOf } from '../../base/levels.js';
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import { encodeDump, FULL_DUMPS_LEVEL, shiftFieldExpiries } from '../dump/dump.js';
 import { loadValue } from '../dump/stored-values.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const dump: CommandDefinition = {
+export const dump: CommandDefinition = defineCommand({
   ...ONE_KEY,
   name: 'dump',
   id: 54,
@@ -17,7 +17,6 @@ export const dump: CommandDefinition = {
   summary: 'Returns a value in the format of Redis, for RESTORE.',
   syntax: 'key',
   complexity: 'O(N) for N bytes or elements',
-  isWrite: false,
   inEventualBuckets: 'read',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
   onOtherClock: (args, aheadMs) => ({
@@ -29,4 +28,4 @@ export const dump: CommandDefinition = {
     const value = loadValue(context.keyspace, args[0]!, levelOf(context) >= FULL_DUMPS_LEVEL);
     return value === undefined ? null : encodeDump(value);
   },
-};
+});

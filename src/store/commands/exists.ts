@@ -1,8 +1,8 @@
 /** EXISTS key [key ...] */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ALL_KEYS, mergeSum } from '../shapes.js';
 
-export const exists: CommandDefinition = {
+export const exists = defineCommand({
   ...ALL_KEYS,
   name: 'exists',
   id: 24,
@@ -13,14 +13,13 @@ export const exists: CommandDefinition = {
   summary: 'Counts how many of the named keys exist.',
   syntax: 'key...',
   complexity: 'O(N) for N keys',
-  isWrite: false,
   keyAccess: ['none'],
   inEventualBuckets: 'read',
   peeks: true,
-  split: { wordsPerPart: 1, merge: mergeSum },
+  split: { merge: mergeSum },
   execute(context, args) {
     let present = 0;
     for (const key of args) if (context.keyspace.find(key) !== undefined) present++;
     return present;
   },
-};
+});

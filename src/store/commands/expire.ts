@@ -1,10 +1,10 @@
 /** EXPIRE key seconds [NX | XX | GT | LT] */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { expireCommand } from '../expire.js';
 import { EX } from '../expiry.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const expire: CommandDefinition = {
+export const expire = defineCommand({
   ...ONE_KEY,
   ...expireCommand('expire', EX),
   name: 'expire',
@@ -16,6 +16,5 @@ export const expire: CommandDefinition = {
   summary: 'Sets the time to live of a key in seconds.',
   syntax: 'key seconds [NX|XX|GT|LT]',
   complexity: 'O(1)',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
-};
+});

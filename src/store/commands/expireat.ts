@@ -1,11 +1,11 @@
 /** EXPIREAT key unix-seconds [NX | XX | GT | LT] */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { expireCommand } from '../expire.js';
 import { EXAT, expiryOnOtherClock } from '../expiry.js';
 import { ONE_KEY } from '../shapes.js';
 import { pexpireat } from './pexpireat.js';
 
-export const expireat: CommandDefinition = {
+export const expireat = defineCommand({
   ...ONE_KEY,
   ...expireCommand('expireat', EXAT),
   name: 'expireat',
@@ -17,10 +17,9 @@ export const expireat: CommandDefinition = {
   summary: 'Sets the second at which a key expires.',
   syntax: 'key unix-time-seconds [NX|XX|GT|LT]',
   complexity: 'O(1)',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
   onOtherClock(args, aheadMs) {
     const at = expiryOnOtherClock(args[1]!, EXAT, aheadMs);
     return at && { definition: pexpireat, args: [args[0]!, at, ...args.slice(2)] };
   },
-};
+});

@@ -1,5 +1,5 @@
 /** EXPIRETIME key: -2 when the key is absent, -1 when it never expires. */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import type { Reply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 import { pexpiretime } from './pexpiretime.js';
@@ -8,7 +8,7 @@ function toSeconds(ms: number): number {
   return Math.floor((ms + 500) / 1000);
 }
 
-export const expiretime: CommandDefinition = {
+export const expiretime = defineCommand({
   ...ONE_KEY,
   name: 'expiretime',
   id: 31,
@@ -19,7 +19,6 @@ export const expiretime: CommandDefinition = {
   summary: 'Returns the second at which a key expires.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: false,
   inEventualBuckets: 'read',
   peeks: true,
   onOtherClock(args, aheadMs) {
@@ -33,4 +32,4 @@ export const expiretime: CommandDefinition = {
     if (record.expiresAtMs === 0) return -1;
     return toSeconds(record.expiresAtMs);
   },
-};
+});

@@ -1,10 +1,10 @@
 /** FLUSHALL [ASYNC | SYNC] */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { checkFlush } from '../flush.js';
 import { OK } from '../reply.js';
 import { EVERY_GROUP, mergeOk } from '../shapes.js';
 
-export const flushall: CommandDefinition = {
+export const flushall = defineCommand({
   ...EVERY_GROUP,
   name: 'flushall',
   id: 44,
@@ -16,7 +16,6 @@ export const flushall: CommandDefinition = {
   summary: 'Removes all keys of all buckets.',
   syntax: '[ASYNC|SYNC]',
   complexity: 'O(N) for N keys in all buckets',
-  isWrite: true,
   inEventualBuckets: 'flush',
   merge: mergeOk,
   validate: checkFlush,
@@ -27,4 +26,4 @@ export const flushall: CommandDefinition = {
     else context.control.clearAllBuckets();
     return OK;
   },
-};
+});

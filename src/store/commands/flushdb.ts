@@ -1,10 +1,10 @@
 /** FLUSHDB [ASYNC | SYNC] */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { checkFlush } from '../flush.js';
 import { OK } from '../reply.js';
 import { EVERY_GROUP, mergeOk } from '../shapes.js';
 
-export const flushdb: CommandDefinition = {
+export const flushdb = defineCommand({
   ...EVERY_GROUP,
   name: 'flushdb',
   id: 43,
@@ -16,7 +16,6 @@ export const flushdb: CommandDefinition = {
   summary: 'Removes all keys of the bucket.',
   syntax: '[ASYNC|SYNC]',
   complexity: 'O(N) for N keys in the bucket',
-  isWrite: true,
   inEventualBuckets: 'flush',
   merge: mergeOk,
   validate: checkFlush,
@@ -26,4 +25,4 @@ export const flushdb: CommandDefinition = {
     context.keyspace.clear();
     return OK;
   },
-};
+});

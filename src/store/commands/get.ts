@@ -1,8 +1,8 @@
 /** GET key */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const get: CommandDefinition = {
+export const get = defineCommand({
   ...ONE_KEY,
   name: 'get',
   id: 1,
@@ -13,10 +13,9 @@ export const get: CommandDefinition = {
   summary: 'Returns the value of a key.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: false,
   inEventualBuckets: 'read',
   execute(context, args) {
     const record = context.keyspace.get(args[0]!);
     return record === undefined ? null : record.value;
   },
-};
+});

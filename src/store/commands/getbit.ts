@@ -1,12 +1,12 @@
 /** GETBIT key offset */
 import { EMPTY } from '../arguments.js';
 import { bitAt, parseBitOffset } from '../bits.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { findString } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const getbit: CommandDefinition = {
+export const getbit = defineCommand({
   ...ONE_KEY,
   name: 'getbit',
   id: 47,
@@ -17,7 +17,6 @@ export const getbit: CommandDefinition = {
   summary: 'Returns a bit of a value.',
   syntax: 'key offset',
   complexity: 'O(1)',
-  isWrite: false,
   inEventualBuckets: 'read',
   validate(args) {
     const offset = parseBitOffset(args[1]!);
@@ -29,4 +28,4 @@ export const getbit: CommandDefinition = {
     const at = Math.floor(offset / 8);
     return bitAt(findString(context.keyspace, args[0]!)?.value.subarray(at, at + 1) ?? EMPTY, offset % 8);
   },
-};
+});

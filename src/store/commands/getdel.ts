@@ -1,8 +1,8 @@
 /** GETDEL key */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const getdel: CommandDefinition = {
+export const getdel = defineCommand({
   ...ONE_KEY,
   name: 'getdel',
   id: 9,
@@ -13,7 +13,6 @@ export const getdel: CommandDefinition = {
   summary: 'Removes a key and returns the value it had.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: true,
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
   execute(context, args) {
@@ -23,4 +22,4 @@ export const getdel: CommandDefinition = {
     keyspace.remove(args[0]!);
     return old.value;
   },
-};
+});

@@ -1,6 +1,6 @@
 /** GETEX key [EX s | PX ms | EXAT s | PXAT ms | PERSIST] */
 import { isWord, SYNTAX_ERROR } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import { type ExpiryUnit, expiryFrom, expiryUnit, optionsOnOtherClock } from '../expiry.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -25,7 +25,7 @@ function parseOptions(args: readonly Buffer[]): ExpiryChange | ErrorReply {
   return change;
 }
 
-export const getex: CommandDefinition = {
+export const getex: CommandDefinition = defineCommand({
   ...ONE_KEY,
   name: 'getex',
   id: 10,
@@ -36,7 +36,6 @@ export const getex: CommandDefinition = {
   summary: 'Returns the value of a key and changes when it expires.',
   syntax: 'key [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|PERSIST]',
   complexity: 'O(1)',
-  isWrite: true,
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
   validate(args) {
@@ -64,4 +63,4 @@ export const getex: CommandDefinition = {
     } else if (change.kind === 'persist' && record.expiresAtMs !== 0) keyspace.setExpiry(key, 0);
     return record.value;
   },
-};
+});

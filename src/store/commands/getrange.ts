@@ -1,9 +1,9 @@
 /** GETRANGE key start end */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { checkRange, readRange } from '../range.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const getrange: CommandDefinition = {
+export const getrange = defineCommand({
   ...ONE_KEY,
   name: 'getrange',
   id: 16,
@@ -14,8 +14,7 @@ export const getrange: CommandDefinition = {
   summary: 'Returns a part of a value.',
   syntax: 'key start end',
   complexity: 'O(N) for N bytes returned',
-  isWrite: false,
   inEventualBuckets: 'read',
   validate: checkRange,
   execute: readRange,
-};
+});

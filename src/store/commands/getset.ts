@@ -1,8 +1,8 @@
 /** GETSET key value */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const getset: CommandDefinition = {
+export const getset = defineCommand({
   ...ONE_KEY,
   name: 'getset',
   id: 8,
@@ -13,7 +13,6 @@ export const getset: CommandDefinition = {
   summary: 'Sets the value of a key and returns the one before.',
   syntax: 'key value',
   complexity: 'O(1)',
-  isWrite: true,
   valueAfterKey: 1,
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
@@ -23,4 +22,4 @@ export const getset: CommandDefinition = {
     keyspace.put(args[0]!, args[1]!, keyspace.defaultExpiryMs());
     return old === undefined ? null : old.value;
   },
-};
+});

@@ -1,6 +1,6 @@
 /** PFADD key [element ...], PFCOUNT key [key ...], PFMERGE destkey [sourcekey ...] */
 import { INT64_MAX, toInteger } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import {
   addElements,
   checkSketch,
@@ -31,7 +31,7 @@ function* readSketches(keyspace: KeySpace, keys: readonly Buffer[]): Generator<B
   }
 }
 
-export const pfadd: CommandDefinition = {
+export const pfadd = defineCommand({
   ...ONE_KEY,
   ...COMMON,
   name: 'pfadd',
@@ -40,7 +40,6 @@ export const pfadd: CommandDefinition = {
   summary: 'Adds elements to a HyperLogLog, and returns whether its estimate may have changed.',
   syntax: 'key [element]...',
   complexity: 'O(N) for N elements',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
   execute({ keyspace }, args) {
     const record = keyspace.get(args[0]!);
@@ -52,9 +51,9 @@ export const pfadd: CommandDefinition = {
     keyspace.put(args[0]!, sketch, record?.expiresAtMs ?? keyspace.defaultExpiryMs());
     return 1;
   },
-};
+});
 
-export const pfcount: CommandDefinition = {
+export const pfcount = defineCommand({
   ...ALL_KEYS,
   ...COMMON,
   name: 'pfcount',
@@ -63,7 +62,6 @@ export const pfcount: CommandDefinition = {
   summary: 'Estimates the number of distinct elements in the union of HyperLogLogs.',
   syntax: 'key...',
   complexity: 'O(N) for N keys',
-  isWrite: false,
   inEventualBuckets: 'joint-read',
   estimateElements: (_sizes, args) => args.length * ELEMENTS_PER_SKETCH,
   execute({ keyspace }, args) {
@@ -74,9 +72,9 @@ export const pfcount: CommandDefinition = {
     const count = estimateCount(single ?? sketches);
     return count < INT64_MAX ? toInteger(BigInt(count)) : INT64_MAX;
   },
-};
+});
 
-export const pfmerge: CommandDefinition = {
+export const pfmerge = defineCommand({
   ...ALL_KEYS,
   ...COMMON,
   name: 'pfmerge',
@@ -85,7 +83,6 @@ export const pfmerge: CommandDefinition = {
   summary: 'Merges HyperLogLogs into one.',
   syntax: 'destkey [key]...',
   complexity: 'O(N) for N keys',
-  isWrite: true,
   keyAccess: ['both', 'read'],
   inEventualBuckets: 'read-modify-write',
   estimateElements: (_sizes, args) => args.length * ELEMENTS_PER_SKETCH,
@@ -96,4 +93,4 @@ export const pfmerge: CommandDefinition = {
     keyspace.put(args[0]!, union, record?.expiresAtMs ?? keyspace.defaultExpiryMs());
     return OK;
   },
-};
+});

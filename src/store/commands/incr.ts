@@ -1,9 +1,9 @@
 /** INCR key */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { increment } from '../increment.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const incr: CommandDefinition = {
+export const incr = defineCommand({
   ...ONE_KEY,
   name: 'incr',
   id: 4,
@@ -14,10 +14,9 @@ export const incr: CommandDefinition = {
   summary: 'Adds one to an integer value.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: true,
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
   execute(context, args) {
     return increment(context, args[0]!, 1);
   },
-};
+});

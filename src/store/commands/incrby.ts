@@ -1,10 +1,10 @@
 /** INCRBY key increment */
 import { NOT_AN_INTEGER, parseInteger } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { increment } from '../increment.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const incrby: CommandDefinition = {
+export const incrby = defineCommand({
   ...ONE_KEY,
   name: 'incrby',
   id: 20,
@@ -15,7 +15,6 @@ export const incrby: CommandDefinition = {
   summary: 'Adds a number to an integer value.',
   syntax: 'key increment',
   complexity: 'O(1)',
-  isWrite: true,
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
   validate(args) {
@@ -25,4 +24,4 @@ export const incrby: CommandDefinition = {
     const by = parseInteger(args[1]!);
     return by === undefined ? NOT_AN_INTEGER : increment(context, args[0]!, by);
   },
-};
+});

@@ -1,6 +1,6 @@
 /** INCRBYFLOAT key increment */
 import { NOT_A_FLOAT } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import {
   addExtendedFloats,
   formatExtendedFloat,
@@ -13,7 +13,7 @@ import { ONE_KEY } from '../shapes.js';
 
 export const NOT_FINITE = ErrorReply.of('WRONG_ARGUMENTS', 'increment would produce NaN or Infinity');
 
-export const incrbyfloat: CommandDefinition = {
+export const incrbyfloat = defineCommand({
   ...ONE_KEY,
   name: 'incrbyfloat',
   id: 22,
@@ -24,7 +24,6 @@ export const incrbyfloat: CommandDefinition = {
   summary: 'Adds a decimal number to a value.',
   syntax: 'key increment',
   complexity: 'O(1)',
-  isWrite: true,
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
   validate(args) {
@@ -44,4 +43,4 @@ export const incrbyfloat: CommandDefinition = {
     keyspace.put(key, value, old === undefined ? keyspace.defaultExpiryMs() : old.expiresAtMs);
     return value;
   },
-};
+});

@@ -1,10 +1,10 @@
 /** KEYS pattern */
 import { TOKEN_END } from '../../base/slots.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { GlobPattern } from '../glob.js';
 import { EVERY_GROUP, mergeConcatenation } from '../shapes.js';
 
-export const keys: CommandDefinition = {
+export const keys = defineCommand({
   ...EVERY_GROUP,
   name: 'keys',
   id: 36,
@@ -16,7 +16,6 @@ export const keys: CommandDefinition = {
   summary: 'Returns all keys that match a pattern.',
   syntax: 'pattern',
   complexity: 'O(N) for N keys in the bucket',
-  isWrite: false,
   inEventualBuckets: 'scan',
   merge: mergeConcatenation,
   execute(context, args) {
@@ -28,4 +27,4 @@ export const keys: CommandDefinition = {
     });
     return found;
   },
-};
+});

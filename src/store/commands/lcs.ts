@@ -8,7 +8,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { clampToSafe, EMPTY, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import { typeOfStored } from '../collections/stored-value.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { stringUnder } from '../pieces/pieced-string.js';
 import { ErrorReply, MapReply, type Reply } from '../reply.js';
 import { TWO_KEYS } from '../shapes.js';
@@ -115,7 +115,7 @@ function describe({ left, right, length }: Run, withLength: boolean): Reply {
 
 const NO_STRINGS = ErrorReply.of('WRONG_ARGUMENTS', 'The specified keys must contain string values');
 
-export const lcs: CommandDefinition = {
+export const lcs = defineCommand({
   ...TWO_KEYS,
   name: 'lcs',
   id: 53,
@@ -126,7 +126,6 @@ export const lcs: CommandDefinition = {
   summary: 'Finds the longest common subsequence of two values.',
   syntax: 'key1 key2 [LEN] [IDX] [MINMATCHLEN len] [WITHMATCHLEN]',
   complexity: 'O(N*M) for values of N and M bytes',
-  isWrite: false,
   inEventualBuckets: 'joint-read',
   validate(args) {
     const options = parse(args);
@@ -155,4 +154,4 @@ export const lcs: CommandDefinition = {
       [Buffer.from('len'), comparison.length],
     ]);
   },
-};
+});

@@ -1,12 +1,12 @@
 /** MGET key [key ...] */
 
 import { typeOfStored } from '../collections/stored-value.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { stringUnder } from '../pieces/pieced-string.js';
 import type { Reply } from '../reply.js';
 import { ALL_KEYS, mergeConcatenation } from '../shapes.js';
 
-export const mget: CommandDefinition = {
+export const mget = defineCommand({
   ...ALL_KEYS,
   name: 'mget',
   id: 11,
@@ -17,9 +17,8 @@ export const mget: CommandDefinition = {
   summary: 'Returns the values of several keys.',
   syntax: 'key...',
   complexity: 'O(N) for N keys',
-  isWrite: false,
   inEventualBuckets: 'read',
-  split: { wordsPerPart: 1, merge: mergeConcatenation },
+  split: { merge: mergeConcatenation },
   execute(context, args) {
     const values: Reply[] = [];
     for (const key of args) {
@@ -30,4 +29,4 @@ export const mget: CommandDefinition = {
     }
     return values;
   },
-};
+});

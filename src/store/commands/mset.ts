@@ -1,10 +1,10 @@
 /** MSET key value [key value ...] */
 import { wrongArgumentCount } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { OK } from '../reply.js';
 import { KEYS_AND_VALUES, mergeOk } from '../shapes.js';
 
-export const mset: CommandDefinition = {
+export const mset = defineCommand({
   ...KEYS_AND_VALUES,
   name: 'mset',
   id: 12,
@@ -15,10 +15,9 @@ export const mset: CommandDefinition = {
   summary: 'Sets the values of several keys.',
   syntax: '(key value)...',
   complexity: 'O(N) for N keys',
-  isWrite: true,
   valueAfterKey: 1,
   inEventualBuckets: 'write',
-  split: { wordsPerPart: 2, merge: mergeOk },
+  split: { merge: mergeOk },
   validate(args) {
     return args.length % 2 === 0 ? undefined : wrongArgumentCount('mset');
   },
@@ -28,4 +27,4 @@ export const mset: CommandDefinition = {
     for (let i = 0; i < args.length; i += 2) keyspace.put(args[i]!, args[i + 1]!, keyspace.defaultExpiryMs());
     return OK;
   },
-};
+});

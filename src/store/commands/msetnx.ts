@@ -1,9 +1,9 @@
 /** MSETNX key value [key value ...] */
 import { wrongArgumentCount } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { KEYS_AND_VALUES } from '../shapes.js';
 
-export const msetnx: CommandDefinition = {
+export const msetnx = defineCommand({
   ...KEYS_AND_VALUES,
   name: 'msetnx',
   id: 13,
@@ -14,7 +14,6 @@ export const msetnx: CommandDefinition = {
   summary: 'Sets the values of several keys, if none of them exists yet.',
   syntax: '(key value)...',
   complexity: 'O(N) for N keys',
-  isWrite: true,
   valueAfterKey: 1,
   inEventualBuckets: 'read-modify-write',
   validate(args) {
@@ -27,4 +26,4 @@ export const msetnx: CommandDefinition = {
     for (let i = 0; i < args.length; i += 2) keyspace.put(args[i]!, args[i + 1]!, keyspace.defaultExpiryMs());
     return 1;
   },
-};
+});

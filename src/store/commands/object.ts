@@ -9,7 +9,7 @@ import { isWord, parseInteger, quotedWord, wrongArgumentCount } from '../argumen
 import { encodingOfCollection } from '../collections/description.js';
 import { type EncodingLimits, limitsIn, limitsWord } from '../collections/encoding-limits.js';
 import { headIn, piecesIn, stringIn } from '../collections/stored-value.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply, type Reply, SimpleString } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -62,7 +62,7 @@ function encodingOf(keyspace: KeySpace, key: Buffer, stored: Buffer, limits: Enc
   return value.length <= MAX_EMBEDDED_BYTES ? 'embstr' : 'raw';
 }
 
-export const object: CommandDefinition = {
+export const object = defineCommand({
   ...ONE_KEY,
   firstKey: 2,
   lastKey: 2,
@@ -76,7 +76,6 @@ export const object: CommandDefinition = {
   subcommands: ['encoding', 'freq', 'idletime', 'refcount'],
   syntax: '(ENCODING|FREQ|IDLETIME|REFCOUNT) key',
   complexity: 'O(1)',
-  isWrite: false,
   keyAccess: ['none'],
   inEventualBuckets: 'read',
   peeks: true,
@@ -101,4 +100,4 @@ export const object: CommandDefinition = {
         return 1;
     }
   },
-};
+});

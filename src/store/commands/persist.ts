@@ -1,8 +1,8 @@
 /** PERSIST key */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const persist: CommandDefinition = {
+export const persist = defineCommand({
   ...ONE_KEY,
   name: 'persist',
   id: 33,
@@ -13,7 +13,6 @@ export const persist: CommandDefinition = {
   summary: 'Takes the expiry off a key.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
   execute(context, args) {
     const record = context.keyspace.find(args[0]!);
@@ -21,4 +20,4 @@ export const persist: CommandDefinition = {
     context.keyspace.setExpiry(args[0]!, 0);
     return 1;
   },
-};
+});

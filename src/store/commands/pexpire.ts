@@ -1,10 +1,10 @@
 /** PEXPIRE key milliseconds [NX | XX | GT | LT] */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { expireCommand } from '../expire.js';
 import { PX } from '../expiry.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const pexpire: CommandDefinition = {
+export const pexpire = defineCommand({
   ...ONE_KEY,
   ...expireCommand('pexpire', PX),
   name: 'pexpire',
@@ -16,6 +16,5 @@ export const pexpire: CommandDefinition = {
   summary: 'Sets the time to live of a key in milliseconds.',
   syntax: 'key milliseconds [NX|XX|GT|LT]',
   complexity: 'O(1)',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
-};
+});

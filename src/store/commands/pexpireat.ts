@@ -1,10 +1,10 @@
 /** PEXPIREAT key unix-milliseconds [NX | XX | GT | LT] */
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import { expireCommand } from '../expire.js';
 import { expiryOnOtherClock, PXAT } from '../expiry.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const pexpireat: CommandDefinition = {
+export const pexpireat: CommandDefinition = defineCommand({
   ...ONE_KEY,
   ...expireCommand('pexpireat', PXAT),
   name: 'pexpireat',
@@ -16,10 +16,9 @@ export const pexpireat: CommandDefinition = {
   summary: 'Sets the millisecond at which a key expires.',
   syntax: 'key unix-time-milliseconds [NX|XX|GT|LT]',
   complexity: 'O(1)',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
   onOtherClock(args, aheadMs) {
     const at = expiryOnOtherClock(args[1]!, PXAT, aheadMs);
     return at && { definition: pexpireat, args: [args[0]!, at, ...args.slice(2)] };
   },
-};
+});

@@ -1,9 +1,9 @@
 /** PEXPIRETIME key: -2 when the key is absent, -1 when it never expires. */
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import type { Reply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const pexpiretime: CommandDefinition = {
+export const pexpiretime: CommandDefinition = defineCommand({
   ...ONE_KEY,
   name: 'pexpiretime',
   id: 32,
@@ -14,7 +14,6 @@ export const pexpiretime: CommandDefinition = {
   summary: 'Returns the millisecond at which a key expires.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: false,
   inEventualBuckets: 'read',
   peeks: true,
   onOtherClock(args, aheadMs) {
@@ -28,4 +27,4 @@ export const pexpiretime: CommandDefinition = {
     if (record.expiresAtMs === 0) return -1;
     return record.expiresAtMs;
   },
-};
+});

@@ -1,10 +1,10 @@
 /** PSETEX key milliseconds value */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { checkExpiry, expiryFrom, PX, putUnlessExpired } from '../expiry.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const psetex: CommandDefinition = {
+export const psetex = defineCommand({
   ...ONE_KEY,
   name: 'psetex',
   id: 7,
@@ -15,7 +15,6 @@ export const psetex: CommandDefinition = {
   summary: 'Sets the value of a key together with its time to live in milliseconds.',
   syntax: 'key milliseconds value',
   complexity: 'O(1)',
-  isWrite: true,
   valueAfterKey: 2,
   inEventualBuckets: 'write',
   validate(args, level) {
@@ -27,4 +26,4 @@ export const psetex: CommandDefinition = {
     putUnlessExpired(context, args[0]!, args[2]!, expiresAtMs);
     return OK;
   },
-};
+});

@@ -1,8 +1,8 @@
 /** PTTL key: -2 when the key is absent, -1 when it never expires. */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const pttl: CommandDefinition = {
+export const pttl = defineCommand({
   ...ONE_KEY,
   name: 'pttl',
   id: 30,
@@ -13,7 +13,6 @@ export const pttl: CommandDefinition = {
   summary: 'Returns the time to live of a key in milliseconds.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: false,
   inEventualBuckets: 'read',
   peeks: true,
   execute(context, args) {
@@ -22,4 +21,4 @@ export const pttl: CommandDefinition = {
     if (record.expiresAtMs === 0) return -1;
     return Math.max(0, record.expiresAtMs - context.nowMs);
   },
-};
+});

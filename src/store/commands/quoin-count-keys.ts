@@ -5,7 +5,7 @@
  * are a random sample.
  */
 import { TOKEN_END } from '../../base/slots.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { isArrayReply, type Reply } from '../reply.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
 
@@ -33,7 +33,7 @@ function mergeCounts(replies: readonly Reply[]): Reply {
   return [keys, expires, Math.floor(totalTtlMs / Math.max(1, expires))];
 }
 
-export const quoinCountKeys: CommandDefinition = {
+export const quoinCountKeys = defineCommand({
   ...EVERY_GROUP,
   name: 'quoin.count-keys',
   id: 171,
@@ -42,9 +42,7 @@ export const quoinCountKeys: CommandDefinition = {
   flags: ['readonly'],
   category: 'server',
   summary: 'Counts the keys of the bucket, and estimates how many of them expire.',
-  isWrite: false,
   inEventualBuckets: 'scan',
-  internal: true,
   merge: (replies) => firstError(replies) ?? mergeCounts(replies),
   execute({ keyspace, nowMs }) {
     const keys = keyspace.keyCount();
@@ -62,4 +60,4 @@ export const quoinCountKeys: CommandDefinition = {
       sampled < SAMPLE_KEYS ? expiring + keys - sampled : Math.round((keys * expiring) / sampled);
     return [keys, expires, Math.floor(totalTtlMs / Math.max(1, expiring))];
   },
-};
+});

@@ -1,5 +1,5 @@
 /** quoin.delete key condition -> 1 or 0, or CONDITION_FAILED */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ANY_VERSION, CONDITION_FAILED, holds, parseCondition } from '../condition.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -8,7 +8,7 @@ export function encodeDeleteArguments(key: Buffer, condition: Buffer = ANY_VERSI
   return [key, condition];
 }
 
-export const quoinDelete: CommandDefinition = {
+export const quoinDelete = defineCommand({
   ...ONE_KEY,
   name: 'quoin.delete',
   id: 102,
@@ -16,9 +16,7 @@ export const quoinDelete: CommandDefinition = {
   flags: ['write', 'fast'],
   category: 'generic',
   summary: 'Removes a key on a condition.',
-  isWrite: true,
   inEventualBuckets: 'write',
-  internal: true,
   validate(args) {
     const condition = parseCondition(args[1]!);
     return condition instanceof ErrorReply ? condition : undefined;
@@ -30,4 +28,4 @@ export const quoinDelete: CommandDefinition = {
     if (condition !== 'any' && !holds(condition, keyspace.find(args[0]!)?.version)) return CONDITION_FAILED;
     return keyspace.remove(args[0]!) ? 1 : 0;
   },
-};
+});

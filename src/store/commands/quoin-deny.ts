@@ -4,13 +4,13 @@
  * Replaces a write in the log when its bucket is out of memory, with the same session and sequence: if an earlier leader has
  * executed the write, its reply is returned instead. Only the leader knows how much memory is free, so its decision is logged.
  */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
 const OUT_OF_MEMORY = ErrorReply.of('OUT_OF_MEMORY', "command not allowed when used memory > 'maxmemory'.");
 
-export const quoinDeny: CommandDefinition = {
+export const quoinDeny = defineCommand({
   ...ONE_KEY,
   name: 'quoin.deny',
   id: 113,
@@ -18,10 +18,8 @@ export const quoinDeny: CommandDefinition = {
   flags: ['write', 'fast'],
   category: 'generic',
   summary: 'Refuses a write for which there is no room.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   execute() {
     return OUT_OF_MEMORY;
   },
-};
+});

@@ -1,10 +1,10 @@
 /** quoin.drop-bucket description -> 1, or 0 when it was not open: the group's keys of the bucket are removed. */
 import { tryDecodeBucket } from '../bucket-codec.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import { EVERY_GROUP } from '../shapes.js';
 
-export const quoinDropBucket: CommandDefinition = {
+export const quoinDropBucket = defineCommand({
   ...EVERY_GROUP,
   name: 'quoin.drop-bucket',
   id: 109,
@@ -12,12 +12,10 @@ export const quoinDropBucket: CommandDefinition = {
   flags: ['write', 'admin'],
   category: 'server',
   summary: 'Drops a bucket and its keys from a group.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   execute(context, args) {
     const bucket = tryDecodeBucket(args[0]!);
     if (bucket instanceof ErrorReply) return bucket;
     return context.control?.dropBucket(bucket.id) === true ? 1 : 0;
   },
-};
+});

@@ -11,7 +11,7 @@
  * its session has already applied.
  */
 import { DecodeError } from '../../base/bytes.js';
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import { ErrorReply, OK, type Reply } from '../reply.js';
 import { decodeReply } from '../reply-codec.js';
 import { EVERY_GROUP, ONE_KEY } from '../shapes.js';
@@ -70,7 +70,7 @@ function decodeLoggedReply(bytes: Buffer): Reply {
   }
 }
 
-export const quoinGuard: CommandDefinition = {
+export const quoinGuard = defineCommand({
   ...EVERY_GROUP,
   name: 'quoin.guard',
   id: 160,
@@ -79,13 +79,11 @@ export const quoinGuard: CommandDefinition = {
   flags: ['write'],
   category: 'scripting',
   summary: 'Names the state on which the effects in its entry depend.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   execute: () => OK,
-};
+});
 
-export const quoinEffects: CommandDefinition = {
+export const quoinEffects = defineCommand({
   ...ONE_KEY,
   name: 'quoin.effects',
   id: 161,
@@ -94,12 +92,10 @@ export const quoinEffects: CommandDefinition = {
   flags: ['write'],
   category: 'scripting',
   summary: 'Applies what a script has done on the leader.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   execute({ control }, [, effects, reply]) {
     if (control === undefined || effects === undefined || reply === undefined) return TRIAL_OUTDATED;
     control.applyEffects(effects);
     return decodeLoggedReply(reply);
   },
-};
+});

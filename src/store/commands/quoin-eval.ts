@@ -1,5 +1,5 @@
 /** quoin.eval routingKey source header [key ...] [argument ...] -> the result of a script (EVAL, EVALSHA; see `scripts/script-call.ts`) */
-import type { CommandDefinition, ExecutionContext } from '../command.js';
+import { defineCommand, type ExecutionContext } from '../command.js';
 import { ErrorReply, type Reply } from '../reply.js';
 import { callOnOtherClock } from '../scripts/script-call.js';
 import { ONE_KEY } from '../shapes.js';
@@ -11,7 +11,7 @@ export function runScript(context: ExecutionContext, args: readonly Buffer[], is
   return scripts.run(context, args, isReading);
 }
 
-export const quoinEval: CommandDefinition = {
+export const quoinEval = defineCommand({
   ...ONE_KEY,
   name: 'quoin.eval',
   id: 117,
@@ -19,9 +19,7 @@ export const quoinEval: CommandDefinition = {
   flags: ['write', 'denyoom'],
   category: 'scripting',
   summary: 'Runs a script.',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
-  internal: true,
   onOtherClock: (args, aheadMs) => callOnOtherClock(quoinEval, args, aheadMs),
   execute: (context, args) => runScript(context, args, false),
-};
+});

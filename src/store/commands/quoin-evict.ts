@@ -5,7 +5,7 @@
  * A key is removed if it still has this version. The keys may be in any slots of one group; the first one decides the route.
  */
 import { NOT_AN_INTEGER, parseCount, wrongArgumentCount } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import type { ErrorReply } from '../reply.js';
 import { KEYS_AND_VALUES } from '../shapes.js';
 
@@ -15,7 +15,7 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   return undefined;
 }
 
-export const quoinEvict: CommandDefinition = {
+export const quoinEvict = defineCommand({
   ...KEYS_AND_VALUES,
   name: 'quoin.evict',
   id: 112,
@@ -23,9 +23,7 @@ export const quoinEvict: CommandDefinition = {
   flags: ['write', 'fast'],
   category: 'generic',
   summary: 'Removes keys that the bounds of their bucket leave no room or time for.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   validate: check,
   execute(context, args) {
     const error = check(args);
@@ -36,4 +34,4 @@ export const quoinEvict: CommandDefinition = {
       if (control?.evict(bucketId ?? 0, args[i]!, parseCount(args[i + 1])!) === true) removed++;
     return removed;
   },
-};
+});

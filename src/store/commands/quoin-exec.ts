@@ -7,7 +7,7 @@
  * have executed. Watched keys are compared by version. A key that was absent must have stayed absent throughout.
  */
 import { Refusal } from '../collections/refusal.js';
-import type { CommandDefinition, GroupControl } from '../command.js';
+import { defineCommand, type GroupControl } from '../command.js';
 import { LOCK_LOST, Locks } from '../locks.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -25,7 +25,7 @@ function runAll(control: GroupControl, commands: DecodedTransaction['commands'])
   });
 }
 
-export const quoinExec: CommandDefinition = {
+export const quoinExec = defineCommand({
   ...ONE_KEY,
   name: 'quoin.exec',
   id: 106,
@@ -33,9 +33,7 @@ export const quoinExec: CommandDefinition = {
   flags: ['write', 'denyoom'],
   category: 'transactions',
   summary: 'Carries out the commands of a transaction.',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
-  internal: true,
   validate(args) {
     const transaction = parseTransaction(args[1]!);
     return transaction instanceof ErrorReply ? transaction : undefined;
@@ -61,4 +59,4 @@ export const quoinExec: CommandDefinition = {
     const run = (): Reply[] => allOrNothing(context.keyspace, FREE, () => runAll(control, commands));
     return context.scripts?.shareBudget(run) ?? run();
   },
-};
+});

@@ -5,7 +5,7 @@
  * keys may be in any slots of one group; the first one decides the route.
  */
 import { NOT_AN_INTEGER, parseCount, wrongArgumentCount } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import type { ErrorReply } from '../reply.js';
 import { KEYS_AND_VALUES } from '../shapes.js';
 
@@ -15,7 +15,7 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   return undefined;
 }
 
-export const quoinExpire: CommandDefinition = {
+export const quoinExpire = defineCommand({
   ...KEYS_AND_VALUES,
   name: 'quoin.expire',
   id: 105,
@@ -23,9 +23,7 @@ export const quoinExpire: CommandDefinition = {
   flags: ['write', 'fast'],
   category: 'generic',
   summary: 'Removes keys that have expired.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   validate: check,
   execute(context, args) {
     const error = check(args);
@@ -36,4 +34,4 @@ export const quoinExpire: CommandDefinition = {
       if (control?.removeExpired(bucketId ?? 0, args[i]!, parseCount(args[i + 1])!) === true) removed++;
     return removed;
   },
-};
+});

@@ -1,9 +1,9 @@
 /** quoin.flush-scripts -> OK (SCRIPT FLUSH). The state machine forgets the sources. */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { OK } from '../reply.js';
 import { EVERY_GROUP, mergeOk } from '../shapes.js';
 
-export const quoinFlushScripts: CommandDefinition = {
+export const quoinFlushScripts = defineCommand({
   ...EVERY_GROUP,
   name: 'quoin.flush-scripts',
   id: 121,
@@ -11,9 +11,7 @@ export const quoinFlushScripts: CommandDefinition = {
   flags: ['write'],
   category: 'scripting',
   summary: 'Makes all groups forget their scripts.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   merge: mergeOk,
   execute: () => OK,
-};
+});

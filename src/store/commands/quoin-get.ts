@@ -1,5 +1,5 @@
 /** quoin.get key -> [value, version, expiresAtMs], or null */
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import { isArrayReply, type Reply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -9,7 +9,7 @@ function withExpiryBehind(reply: Reply, byMs: number): Reply {
   return typeof expiresAtMs === 'number' && expiresAtMs > 0 ? [value, version, expiresAtMs - byMs] : reply;
 }
 
-export const quoinGet: CommandDefinition = {
+export const quoinGet: CommandDefinition = defineCommand({
   ...ONE_KEY,
   name: 'quoin.get',
   id: 100,
@@ -17,9 +17,7 @@ export const quoinGet: CommandDefinition = {
   flags: ['readonly', 'fast'],
   category: 'string',
   summary: 'Returns value, version and expiry of a key.',
-  isWrite: false,
   inEventualBuckets: 'read',
-  internal: true,
   onOtherClock(args, aheadMs) {
     return { definition: quoinGet, args, restore: (reply) => withExpiryBehind(reply, aheadMs) };
   },
@@ -27,4 +25,4 @@ export const quoinGet: CommandDefinition = {
     const record = context.keyspace.get(args[0]!);
     return record === undefined ? null : [record.value, record.version, record.expiresAtMs];
   },
-};
+});

@@ -1,9 +1,9 @@
 /** quoin.has-scripts hash [hash ...] -> for each 1 when every group knows it, else 0 (SCRIPT EXISTS) */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { isArrayReply } from '../reply.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
 
-export const quoinHasScripts: CommandDefinition = {
+export const quoinHasScripts = defineCommand({
   ...EVERY_GROUP,
   name: 'quoin.has-scripts',
   id: 120,
@@ -11,12 +11,10 @@ export const quoinHasScripts: CommandDefinition = {
   flags: ['readonly'],
   category: 'scripting',
   summary: 'Returns which scripts all groups know.',
-  isWrite: false,
   inEventualBuckets: 'joint-read',
-  internal: true,
   merge: (replies, args) =>
     firstError(replies) ??
     args.map((_, n) => Number(replies.every((reply) => isArrayReply(reply) && reply[n] === 1))),
   execute: ({ scripts }, args) =>
     args.map((hash) => Number(scripts?.knows(hash.toString('latin1').toLowerCase()) === true)),
-};
+});

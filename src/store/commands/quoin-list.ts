@@ -6,7 +6,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { NOT_AN_INTEGER, parseCount } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { formatCursor, parseCursor, walk } from '../cursor.js';
 import { ErrorReply } from '../reply.js';
 import { AT_CURSOR } from '../shapes.js';
@@ -19,7 +19,7 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   return limit === undefined || limit === 0 ? NOT_AN_INTEGER : undefined;
 }
 
-export const quoinList: CommandDefinition = {
+export const quoinList = defineCommand({
   ...AT_CURSOR,
   name: 'quoin.list',
   id: 103,
@@ -27,9 +27,7 @@ export const quoinList: CommandDefinition = {
   flags: ['readonly'],
   category: 'generic',
   summary: 'Walks the keys with a prefix.',
-  isWrite: false,
   inEventualBuckets: 'scan',
-  internal: true,
   validate: check,
   cursorToken(args) {
     return parseCursor(args[0]!) ?? 0;
@@ -50,4 +48,4 @@ export const quoinList: CommandDefinition = {
     });
     return [formatCursor(next), keys];
   },
-};
+});

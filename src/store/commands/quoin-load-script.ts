@@ -1,9 +1,9 @@
 /** quoin.load-script source -> its SHA-1 (SCRIPT LOAD). The state machine stores the source, as it does for scripts that run. */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { hashOf } from '../scripts/sources.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
 
-export const quoinLoadScript: CommandDefinition = {
+export const quoinLoadScript = defineCommand({
   ...EVERY_GROUP,
   name: 'quoin.load-script',
   id: 119,
@@ -11,9 +11,7 @@ export const quoinLoadScript: CommandDefinition = {
   flags: ['write'],
   category: 'scripting',
   summary: 'Makes a script known to all groups.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   merge: (replies) => firstError(replies) ?? replies[0] ?? null,
   execute: (_context, args) => Buffer.from(hashOf(args[0]!)),
-};
+});

@@ -5,7 +5,7 @@
  * Joins the queue of a lock (token 0), or renews the lease of a token. See `../locks.ts`.
  */
 import { parseCount } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { LOCK_LOST, Locks, MAX_LEASE_MS } from '../locks.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -13,7 +13,7 @@ import { ONE_KEY } from '../shapes.js';
 const WRONG = ErrorReply.of('WRONG_ARGUMENTS', `a lease lasts from 1 to ${MAX_LEASE_MS} ms`);
 const FULL = ErrorReply.of('OVERLOADED', 'too many wait for this lock');
 
-export const quoinLock: CommandDefinition = {
+export const quoinLock = defineCommand({
   ...ONE_KEY,
   name: 'quoin.lock',
   id: 122,
@@ -21,9 +21,7 @@ export const quoinLock: CommandDefinition = {
   flags: ['write', 'denyoom', 'fast'],
   category: 'generic',
   summary: 'Joins the queue of a lock, or renews a lease.',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
-  internal: true,
   validate(args) {
     const token = parseCount(args[1]);
     const leaseMs = parseCount(args[2]) ?? 0;
@@ -39,4 +37,4 @@ export const quoinLock: CommandDefinition = {
     const { ahead } = place;
     return ahead === undefined ? [place.token, 0] : [place.token, ahead.key, ahead.endsInMs];
   },
-};
+});

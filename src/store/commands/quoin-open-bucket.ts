@@ -5,11 +5,11 @@
  * description.
  */
 import { tryDecodeBucket } from '../bucket-codec.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ErrorReply, OK } from '../reply.js';
 import { EVERY_GROUP } from '../shapes.js';
 
-export const quoinOpenBucket: CommandDefinition = {
+export const quoinOpenBucket = defineCommand({
   ...EVERY_GROUP,
   name: 'quoin.open-bucket',
   id: 107,
@@ -17,13 +17,11 @@ export const quoinOpenBucket: CommandDefinition = {
   flags: ['write', 'admin'],
   category: 'server',
   summary: 'Opens a bucket in a group.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   execute(context, args) {
     const bucket = tryDecodeBucket(args[0]!);
     if (bucket instanceof ErrorReply) return bucket;
     context.control?.openBucket(bucket);
     return OK;
   },
-};
+});

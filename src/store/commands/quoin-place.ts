@@ -14,7 +14,7 @@ import { NOT_AN_INTEGER, parseCount, SYNTAX_ERROR } from '../arguments.js';
 import { concernsPieces, NAME_AT } from '../collections/element-keys.js';
 import { NO_COLLECTIONS } from '../collections/refusal.js';
 import { hasNegativeCount, headIn, isInline, piecesIn } from '../collections/stored-value.js';
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import { expiryOnOtherClock, PXAT } from '../expiry.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply, OK } from '../reply.js';
@@ -51,7 +51,7 @@ function placeElement(keyspace: KeySpace, [key, element, value, expiry]: readonl
   else elements.write(name, value, parseCount(expiry)!);
 }
 
-export const quoinPlace: CommandDefinition = {
+export const quoinPlace: CommandDefinition = defineCommand({
   ...ONE_KEY,
   name: 'quoin.place',
   id: 124,
@@ -63,7 +63,6 @@ export const quoinPlace: CommandDefinition = {
   summary: 'Puts a record of a backup in place.',
   syntax: 'key element [value unix-time-milliseconds]',
   complexity: 'O(1)',
-  isWrite: true,
   inEventualBuckets: 'collection',
   validate: check,
   onOtherClock(args, aheadMs) {
@@ -87,4 +86,4 @@ export const quoinPlace: CommandDefinition = {
     }
     return OK;
   },
-};
+});

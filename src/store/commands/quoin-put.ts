@@ -4,7 +4,7 @@
  * ttlMs: -1 for the default of the bucket, 0 for none. The condition is described in `../condition.ts`.
  */
 import { parseInteger } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ANY_VERSION, CONDITION_FAILED, holds, parseCondition } from '../condition.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -28,7 +28,7 @@ function parseTtl(text: Buffer): number | ErrorReply {
   return typeof ttlMs === 'number' && ttlMs >= -1 && ttlMs <= MAX_TTL_MS ? ttlMs : BAD_TTL;
 }
 
-export const quoinPut: CommandDefinition = {
+export const quoinPut = defineCommand({
   ...ONE_KEY,
   name: 'quoin.put',
   id: 101,
@@ -36,10 +36,8 @@ export const quoinPut: CommandDefinition = {
   flags: ['write', 'denyoom', 'fast'],
   category: 'string',
   summary: 'Sets the value of a key on a condition and returns its version.',
-  isWrite: true,
   valueAfterKey: 1,
   inEventualBuckets: 'write',
-  internal: true,
   validate(args) {
     const ttlMs = parseTtl(args[2]!);
     if (ttlMs instanceof ErrorReply) return ttlMs;
@@ -57,4 +55,4 @@ export const quoinPut: CommandDefinition = {
     keyspace.put(args[0]!, args[1]!, expiresAtMs);
     return keyspace.version;
   },
-};
+});

@@ -2,7 +2,7 @@
 import { isInRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { TOKEN_END } from '../../base/slots.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { parseCursor, walk } from '../cursor.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { shownUnder } from '../pieces/pieced-string.js';
@@ -70,7 +70,7 @@ function readValues(keyspace: KeySpace, { page }: FoundKeys): Pick<RangeAnswer, 
   return { next: page.next, entries };
 }
 
-export const quoinRange: CommandDefinition = {
+export const quoinRange = defineCommand({
   ...AT_CURSOR,
   name: 'quoin.range',
   id: 116,
@@ -78,9 +78,7 @@ export const quoinRange: CommandDefinition = {
   flags: ['readonly'],
   category: 'generic',
   summary: 'Returns the first keys of a range, in order.',
-  isWrite: false,
   inEventualBuckets: 'scan',
-  internal: true,
   peeks: true,
   validate(args) {
     const query = rangeQueryOf(args);
@@ -97,4 +95,4 @@ export const quoinRange: CommandDefinition = {
     if (query.withValues) return rangeReply({ token, ...readValues(keyspace, found) });
     return rangeReply({ token, next: page.next, entries: page.entries() });
   },
-};
+});

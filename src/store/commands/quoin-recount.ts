@@ -1,11 +1,11 @@
 /** QUOIN.RECOUNT key -> 1 if the collection was corrected, else 0 (`collections/recount.ts`). The scrubber sends it too. */
 import { estimateRecount, recount } from '../collections/recount.js';
-import type { CommandDefinition } from '../command.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../shapes.js';
+import { defineCommand } from '../command.js';
+import { ONE_KEY } from '../shapes.js';
 
-export const quoinRecount: CommandDefinition = {
+export const quoinRecount = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
+  inEventualBuckets: 'collection',
   name: 'quoin.recount',
   id: 140,
   level: 2,
@@ -20,4 +20,4 @@ export const quoinRecount: CommandDefinition = {
   complexity: 'O(log N); O(N) for the N members of a sorted set, or pending entries of a stream',
   estimateElements: (sizes, args) => estimateRecount(sizes, args[0]!),
   execute: ({ keyspace }, args) => (recount(keyspace, args[0]!) ? 1 : 0),
-};
+});

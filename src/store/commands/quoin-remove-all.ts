@@ -4,11 +4,11 @@
  * FLUSHDB inside a transaction, in a bucket whose keys live together. It removes the keys one by one, because a transaction may run in a
  * trial or be undone, and neither is possible after a whole slot was cleared.
  */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const quoinRemoveAll: CommandDefinition = {
+export const quoinRemoveAll = defineCommand({
   ...ONE_KEY,
   name: 'quoin.remove-all',
   id: 170,
@@ -17,13 +17,11 @@ export const quoinRemoveAll: CommandDefinition = {
   flags: ['write'],
   category: 'server',
   summary: 'Removes all keys of the bucket as a part of a transaction.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   estimateElements: ({ keyspace }) => keyspace.keyCount(),
   execute({ keyspace }) {
     if (keyspace.removeEachKey === undefined) keyspace.clear();
     else keyspace.removeEachKey();
     return OK;
   },
-};
+});

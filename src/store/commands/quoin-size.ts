@@ -4,10 +4,10 @@
  */
 import { sizeOfCollection } from '../collections/description.js';
 import { headIn, piecesIn } from '../collections/stored-value.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const quoinSize: CommandDefinition = {
+export const quoinSize = defineCommand({
   ...ONE_KEY,
   name: 'quoin.size',
   id: 115,
@@ -15,10 +15,8 @@ export const quoinSize: CommandDefinition = {
   flags: ['readonly', 'fast'],
   category: 'string',
   summary: 'Returns the length of a value, if there is one.',
-  isWrite: false,
   inEventualBuckets: 'read',
   peeks: true,
-  internal: true,
   execute(context, args) {
     const { keyspace } = context;
     const record = keyspace.find(args[0]!);
@@ -27,4 +25,4 @@ export const quoinSize: CommandDefinition = {
     if (head !== undefined) return sizeOfCollection(keyspace, args[0]!, head);
     return (piecesIn(record.value) ?? record.value).length;
   },
-};
+});

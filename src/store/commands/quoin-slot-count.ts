@@ -1,7 +1,7 @@
 /** quoin.slot-count slot -> the number of keys in the slot (CLUSTER COUNTKEYSINSLOT) */
 import { firstTokenOfSlot, SLOT_COUNT } from '../../base/slots.js';
 import { parseCount } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import { AT_CURSOR } from '../shapes.js';
 
@@ -12,7 +12,7 @@ function parseSlot(args: readonly Buffer[]): number | undefined {
   return slot !== undefined && slot < SLOT_COUNT ? slot : undefined;
 }
 
-export const quoinSlotCount: CommandDefinition = {
+export const quoinSlotCount = defineCommand({
   ...AT_CURSOR,
   name: 'quoin.slot-count',
   id: 110,
@@ -20,9 +20,7 @@ export const quoinSlotCount: CommandDefinition = {
   flags: ['readonly'],
   category: 'cluster',
   summary: 'Counts the keys of a slot.',
-  isWrite: false,
   inEventualBuckets: 'scan',
-  internal: true,
   cursorToken(args) {
     return firstTokenOfSlot(parseSlot(args) ?? 0);
   },
@@ -33,4 +31,4 @@ export const quoinSlotCount: CommandDefinition = {
     const slot = parseSlot(args);
     return slot === undefined ? INVALID_SLOT : context.keyspace.keyCountInSlot(slot);
   },
-};
+});

@@ -1,7 +1,7 @@
 /** quoin.slot-keys slot count -> at most `count` keys of the slot (CLUSTER GETKEYSINSLOT) */
 import { firstTokenOfSlot, SLOT_COUNT } from '../../base/slots.js';
 import { parseCount } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import { AT_CURSOR } from '../shapes.js';
 
@@ -13,7 +13,7 @@ function parse(args: readonly Buffer[]): { slot: number; count: number } | undef
   return slot !== undefined && slot < SLOT_COUNT && count !== undefined ? { slot, count } : undefined;
 }
 
-export const quoinSlotKeys: CommandDefinition = {
+export const quoinSlotKeys = defineCommand({
   ...AT_CURSOR,
   name: 'quoin.slot-keys',
   id: 111,
@@ -21,9 +21,7 @@ export const quoinSlotKeys: CommandDefinition = {
   flags: ['readonly'],
   category: 'cluster',
   summary: 'Returns keys of a slot.',
-  isWrite: false,
   inEventualBuckets: 'scan',
-  internal: true,
   cursorToken(args) {
     return firstTokenOfSlot(parse(args)?.slot ?? 0);
   },
@@ -42,4 +40,4 @@ export const quoinSlotKeys: CommandDefinition = {
     );
     return keys;
   },
-};
+});

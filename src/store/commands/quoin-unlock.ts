@@ -1,10 +1,10 @@
 /** quoin.unlock queue token -> 1, or 0 when the lease of the token had ended (see `../locks.ts`) */
 import { parseCount } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { Locks } from '../locks.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const quoinUnlock: CommandDefinition = {
+export const quoinUnlock = defineCommand({
   ...ONE_KEY,
   name: 'quoin.unlock',
   id: 123,
@@ -12,10 +12,8 @@ export const quoinUnlock: CommandDefinition = {
   flags: ['write', 'fast'],
   category: 'generic',
   summary: 'Leaves the queue of a lock, or gives the lock back.',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
-  internal: true,
   execute(context, args) {
     return new Locks(context).leave(args[0]!, parseCount(args[1]) ?? 0) ? 1 : 0;
   },
-};
+});

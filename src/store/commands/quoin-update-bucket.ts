@@ -1,10 +1,10 @@
 /** quoin.update-bucket description -> OK: changes the bucket's time to live for later writes. */
 import { tryDecodeBucket } from '../bucket-codec.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ErrorReply, OK } from '../reply.js';
 import { EVERY_GROUP } from '../shapes.js';
 
-export const quoinUpdateBucket: CommandDefinition = {
+export const quoinUpdateBucket = defineCommand({
   ...EVERY_GROUP,
   name: 'quoin.update-bucket',
   id: 108,
@@ -12,9 +12,7 @@ export const quoinUpdateBucket: CommandDefinition = {
   flags: ['write', 'admin'],
   category: 'server',
   summary: 'Changes the policy of a bucket in a group.',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   execute(context, args) {
     const bucket = tryDecodeBucket(args[0]!);
     if (bucket instanceof ErrorReply) return bucket;
@@ -23,4 +21,4 @@ export const quoinUpdateBucket: CommandDefinition = {
     context.control.openBucket(bucket);
     return OK;
   },
-};
+});

@@ -1,8 +1,8 @@
 /** quoin.version key -> the version of the live key, 0 when there is none (WATCH) */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const quoinVersion: CommandDefinition = {
+export const quoinVersion = defineCommand({
   ...ONE_KEY,
   name: 'quoin.version',
   id: 104,
@@ -10,11 +10,9 @@ export const quoinVersion: CommandDefinition = {
   flags: ['readonly', 'fast'],
   category: 'generic',
   summary: 'Returns the version of a key.',
-  isWrite: false,
   inEventualBuckets: 'read',
   peeks: true,
-  internal: true,
   execute(context, args) {
     return context.keyspace.find(args[0]!)?.version ?? 0;
   },
-};
+});

@@ -3,10 +3,10 @@
  *
  * The position is at least 1, and no later write has a lower version.
  */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const quoinWatch: CommandDefinition = {
+export const quoinWatch = defineCommand({
   ...ONE_KEY,
   name: 'quoin.watch',
   id: 114,
@@ -14,12 +14,10 @@ export const quoinWatch: CommandDefinition = {
   flags: ['readonly', 'fast'],
   category: 'transactions',
   summary: 'Returns what tells a transaction whether a key has changed.',
-  isWrite: false,
   inEventualBuckets: 'read',
   peeks: true,
-  internal: true,
   execute(context, args) {
     const { keyspace } = context;
     return keyspace.find(args[0]!)?.version ?? -Math.max(1, keyspace.version);
   },
-};
+});

@@ -14,7 +14,7 @@ import {
   TOKENS_PER_SLOT,
 } from '../../base/slots.js';
 import { Dice } from '../collections/picks.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
 
@@ -56,7 +56,7 @@ function chooseKey(keyspace: KeySpace, dice: Dice): Buffer | null {
   return keys[dice.below(keys.length)] ?? null;
 }
 
-export const randomkey: CommandDefinition = {
+export const randomkey = defineCommand({
   ...EVERY_GROUP,
   name: 'randomkey',
   id: 37,
@@ -67,7 +67,6 @@ export const randomkey: CommandDefinition = {
   summary: 'Returns some key.',
   syntax: '',
   complexity: 'O(1)',
-  isWrite: false,
   inEventualBuckets: 'scan',
   merge(replies) {
     const error = firstError(replies);
@@ -81,4 +80,4 @@ export const randomkey: CommandDefinition = {
     const start = Math.floor((chance / 2 ** 32) * TOKEN_END);
     return sampleKeys(context.keyspace, 0, start, TOKEN_END, 1)[0] ?? null;
   },
-};
+});

@@ -1,10 +1,10 @@
 /** RENAME key newkey */
 import { NO_SUCH_KEY } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { OK } from '../reply.js';
 import { TWO_KEYS } from '../shapes.js';
 
-export const rename: CommandDefinition = {
+export const rename = defineCommand({
   ...TWO_KEYS,
   name: 'rename',
   id: 38,
@@ -15,7 +15,6 @@ export const rename: CommandDefinition = {
   summary: 'Gives the value of a key to another name, whatever that held.',
   syntax: 'key newkey',
   complexity: 'O(1)',
-  isWrite: true,
   keyAccess: ['both', 'write'],
   inEventualBuckets: 'read-modify-write',
   estimateElements(sizes, args) {
@@ -30,4 +29,4 @@ export const rename: CommandDefinition = {
     keyspace.rename(args[0]!, args[1]!);
     return OK;
   },
-};
+});

@@ -1,9 +1,9 @@
 /** RENAMENX key newkey */
 import { NO_SUCH_KEY } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { TWO_KEYS } from '../shapes.js';
 
-export const renamenx: CommandDefinition = {
+export const renamenx = defineCommand({
   ...TWO_KEYS,
   name: 'renamenx',
   id: 39,
@@ -14,7 +14,6 @@ export const renamenx: CommandDefinition = {
   summary: 'Gives the value of a key to another name that is not taken.',
   syntax: 'key newkey',
   complexity: 'O(1)',
-  isWrite: true,
   keyAccess: ['both', 'write'],
   inEventualBuckets: 'read-modify-write',
   estimateElements(sizes, args) {
@@ -30,4 +29,4 @@ export const renamenx: CommandDefinition = {
     keyspace.rename(args[0]!, args[1]!);
     return 1;
   },
-};
+});

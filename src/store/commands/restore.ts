@@ -3,7 +3,7 @@
 import { levelOf } from '../../base/levels.js';
 import { isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import { refusalOfNames } from '../collections/collection.js';
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import { decodeDump, FULL_DUMPS_LEVEL, shiftFieldExpiries } from '../dump/dump.js';
 import { estimateDump } from '../dump/dump-estimate.js';
 import { storeValue } from '../dump/stored-values.js';
@@ -43,7 +43,7 @@ function parse(args: readonly Buffer[]): RestoreOptions | ErrorReply {
   return options;
 }
 
-export const restore: CommandDefinition = {
+export const restore: CommandDefinition = defineCommand({
   ...ONE_KEY,
   name: 'restore',
   id: 55,
@@ -55,7 +55,6 @@ export const restore: CommandDefinition = {
   summary: 'Gives a key the value that DUMP has returned.',
   syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
   complexity: 'O(N) for N bytes or elements',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
   validate(args) {
     const options = parse(args);
@@ -93,4 +92,4 @@ export const restore: CommandDefinition = {
     if (at === 0 || at > nowMs) storeValue(context, key, value, at);
     return OK;
   },
-};
+});

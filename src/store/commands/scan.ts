@@ -2,7 +2,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import { typeOfStored } from '../collections/stored-value.js';
-import type { CommandDefinition, ExecutionContext } from '../command.js';
+import { defineCommand, type ExecutionContext } from '../command.js';
 import { formatCursor, parseCursor, walk } from '../cursor.js';
 import { GlobPattern } from '../glob.js';
 import { ErrorReply } from '../reply.js';
@@ -44,7 +44,7 @@ function hasType({ keyspace }: ExecutionContext, key: Buffer, type: Buffer): boo
   return record !== undefined && isWord(type, typeOfStored(record.value).toUpperCase());
 }
 
-export const scan: CommandDefinition = {
+export const scan = defineCommand({
   ...AT_CURSOR,
   name: 'scan',
   id: 35,
@@ -55,7 +55,6 @@ export const scan: CommandDefinition = {
   summary: 'Walks the keys bit by bit.',
   syntax: 'cursor [MATCH pattern] [COUNT count] [TYPE type]',
   complexity: 'O(COUNT) for each call, O(N) for a whole iteration over N keys',
-  isWrite: false,
   inEventualBuckets: 'scan',
   peeks: true,
   cursorToken(args) {
@@ -86,4 +85,4 @@ export const scan: CommandDefinition = {
       type === undefined ? keys : keys.filter((key) => hasType(context, key, type)),
     ];
   },
-};
+});

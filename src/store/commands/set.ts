@@ -1,7 +1,7 @@
 /** SET key value [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
 
 import { isWord, SYNTAX_ERROR } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import {
   checkExpiry,
   type ExpiryUnit,
@@ -51,7 +51,7 @@ function parseOptions(args: readonly Buffer[]): SetOptions | ErrorReply {
   return options;
 }
 
-export const set: CommandDefinition = {
+export const set: CommandDefinition = defineCommand({
   ...ONE_KEY,
   name: 'set',
   id: 2,
@@ -63,7 +63,6 @@ export const set: CommandDefinition = {
   syntax:
     'key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]',
   complexity: 'O(1)',
-  isWrite: true,
   valueAfterKey: 1,
   keyAccess: (args) => [args.slice(2).some((word) => isWord(word, 'GET')) ? 'both' : 'write'],
   inEventualBuckets: 'write',
@@ -108,4 +107,4 @@ export const set: CommandDefinition = {
     if (options.returnOld) return oldValue;
     return refused ? null : OK;
   },
-};
+});

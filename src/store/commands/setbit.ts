@@ -2,7 +2,7 @@
 
 import { parseInteger } from '../arguments.js';
 import { parseBitOffset } from '../bits.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { noteEvents } from '../noted-events.js';
 import { findString, writeInto } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
@@ -17,7 +17,7 @@ function parse(args: readonly Buffer[]): { readonly offset: number; readonly bit
   return bit === 0 || bit === 1 ? { offset, bit } : NO_BIT;
 }
 
-export const setbit: CommandDefinition = {
+export const setbit = defineCommand({
   ...ONE_KEY,
   name: 'setbit',
   id: 46,
@@ -28,7 +28,6 @@ export const setbit: CommandDefinition = {
   summary: 'Sets or clears a bit of a value and returns what it was.',
   syntax: 'key offset value',
   complexity: 'O(N) for a value of N bytes',
-  isWrite: true,
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
   validate(args) {
@@ -48,4 +47,4 @@ export const setbit: CommandDefinition = {
     writeInto(keyspace, args[0]!, old, at, Buffer.from([bit === 1 ? byte | mask : byte & ~mask]));
     return (byte & mask) === 0 ? 0 : 1;
   },
-};
+});

@@ -1,10 +1,10 @@
 /** SETEX key seconds value */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { checkExpiry, EX, expiryFrom, putUnlessExpired } from '../expiry.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const setex: CommandDefinition = {
+export const setex = defineCommand({
   ...ONE_KEY,
   name: 'setex',
   id: 6,
@@ -15,7 +15,6 @@ export const setex: CommandDefinition = {
   summary: 'Sets the value of a key together with its time to live in seconds.',
   syntax: 'key seconds value',
   complexity: 'O(1)',
-  isWrite: true,
   valueAfterKey: 2,
   inEventualBuckets: 'write',
   validate(args, level) {
@@ -27,4 +26,4 @@ export const setex: CommandDefinition = {
     putUnlessExpired(context, args[0]!, args[2]!, expiresAtMs);
     return OK;
   },
-};
+});

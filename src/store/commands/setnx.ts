@@ -1,8 +1,8 @@
 /** SETNX key value */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const setnx: CommandDefinition = {
+export const setnx = defineCommand({
   ...ONE_KEY,
   name: 'setnx',
   id: 5,
@@ -13,7 +13,6 @@ export const setnx: CommandDefinition = {
   summary: 'Sets the value of a key that does not exist yet.',
   syntax: 'key value',
   complexity: 'O(1)',
-  isWrite: true,
   valueAfterKey: 1,
   inEventualBuckets: 'read-modify-write',
   execute(context, args) {
@@ -22,4 +21,4 @@ export const setnx: CommandDefinition = {
     keyspace.put(args[0]!, args[1]!, keyspace.defaultExpiryMs());
     return 1;
   },
-};
+});

@@ -1,14 +1,14 @@
 /** SETRANGE key offset value */
 import { LIMITS } from '../../base/limits.js';
 import { NOT_AN_INTEGER, parseInteger, STRING_TOO_LARGE } from '../arguments.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { findString, writeInto } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
 const OFFSET_OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'offset is out of range');
 
-export const setrange: CommandDefinition = {
+export const setrange = defineCommand({
   ...ONE_KEY,
   name: 'setrange',
   id: 18,
@@ -19,7 +19,6 @@ export const setrange: CommandDefinition = {
   summary: 'Overwrites a part of a value; what lies before it is filled with zero bytes.',
   syntax: 'key offset value',
   complexity: 'O(N) for N bytes of the new value',
-  isWrite: true,
   inEventualBuckets: 'read-modify-write',
   validate(args) {
     const offset = parseInteger(args[1]!);
@@ -39,4 +38,4 @@ export const setrange: CommandDefinition = {
     if (start + part.length > LIMITS.maxValueBytes) return STRING_TOO_LARGE;
     return writeInto(keyspace, key, old, start, part);
   },
-};
+});

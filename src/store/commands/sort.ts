@@ -18,11 +18,11 @@ import { Refusal, WRONG_TYPE } from '../collections/refusal.js';
 import { parseScore } from '../collections/scores.js';
 import { SortedSet } from '../collections/sorted-set.js';
 import { typeOfStored, type ValueType } from '../collections/stored-value.js';
-import type { CommandDefinition } from '../command.js';
+import { type CommandDefinition, defineCommand } from '../command.js';
 import type { KeyShape } from '../command-keys.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply, type Reply } from '../reply.js';
-import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../shapes.js';
+import { ONE_KEY } from '../shapes.js';
 
 const NO_SCORE = new Refusal(
   ErrorReply.of('WRONG_ARGUMENTS', "One or more scores can't be converted into double"),
@@ -249,6 +249,7 @@ function sortingCommand(mayStore: boolean) {
     ...ONE_KEY,
     arity: -2,
     category: 'generic',
+    inEventualBuckets: 'collection',
     rightsCategories: ['set', 'sortedset', 'list', 'dangerous'],
     syntax: `key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC|DESC] [ALPHA]${mayStore ? ' [STORE destination]' : ''}`,
     complexity: 'O(N log N) for N elements',
@@ -273,24 +274,23 @@ function sortingCommand(mayStore: boolean) {
   } satisfies Partial<CommandDefinition>;
 }
 
-export const sort: CommandDefinition = {
+export const sort = defineCommand({
   ...sortingCommand(true),
-  ...WRITES_COLLECTION,
   keysOf,
   name: 'sort',
   id: 420,
-  flags: ['write', 'denyoom', 'movablekeys'],
+  flags: ['write', 'denyoom'],
   since: '1.0.0',
   summary: 'Sorts the elements of a list, set or sorted set, and returns or stores them.',
   keyAccess: ['read', 'write'],
-};
+});
 
-export const sortRo: CommandDefinition = {
+export const sortRo = defineCommand({
   ...sortingCommand(false),
-  ...READS_COLLECTION,
   name: 'sort_ro',
   id: 421,
+  // Redis reports `movablekeys` because BY and GET read further keys, though the arguments name only one.
   flags: ['readonly', 'movablekeys'],
   since: '7.0.0',
   summary: 'Returns the elements of a list, set or sorted set, sorted.',
-};
+});

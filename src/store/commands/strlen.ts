@@ -1,9 +1,9 @@
 /** STRLEN key */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { findString } from '../pieces/pieced-string.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const strlen: CommandDefinition = {
+export const strlen = defineCommand({
   ...ONE_KEY,
   name: 'strlen',
   id: 15,
@@ -14,10 +14,9 @@ export const strlen: CommandDefinition = {
   summary: 'Returns the length of a value in bytes.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: false,
   keyAccess: ['none'],
   inEventualBuckets: 'read',
   execute(context, args) {
     return findString(context.keyspace, args[0]!)?.value.length ?? 0;
   },
-};
+});

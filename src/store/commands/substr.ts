@@ -1,9 +1,9 @@
 /** SUBSTR key start end */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { checkRange, readRange } from '../range.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const substr: CommandDefinition = {
+export const substr = defineCommand({
   ...ONE_KEY,
   name: 'substr',
   id: 17,
@@ -14,8 +14,7 @@ export const substr: CommandDefinition = {
   summary: 'Returns a part of a value (the older name of GETRANGE).',
   syntax: 'key start end',
   complexity: 'O(N) for N bytes returned',
-  isWrite: false,
   inEventualBuckets: 'read',
   validate: checkRange,
   execute: readRange,
-};
+});

@@ -1,8 +1,8 @@
 /** TOUCH key [key ...]: like EXISTS, but counts as a use of the keys (relevant in buckets with memory or idle limits). */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { exists } from './exists.js';
 
-export const touch: CommandDefinition = {
+export const touch = defineCommand({
   ...exists,
   name: 'touch',
   id: 41,
@@ -13,8 +13,7 @@ export const touch: CommandDefinition = {
   summary: 'Counts how many of the named keys exist, as if they had been used.',
   syntax: 'key...',
   complexity: 'O(N) for N keys',
-  isWrite: false,
   keyAccess: ['none'],
   inEventualBuckets: 'read',
   peeks: false,
-};
+});

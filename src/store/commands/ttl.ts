@@ -1,8 +1,8 @@
 /** TTL key: -2 when the key is absent, -1 when it never expires. */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
-export const ttl: CommandDefinition = {
+export const ttl = defineCommand({
   ...ONE_KEY,
   name: 'ttl',
   id: 29,
@@ -13,7 +13,6 @@ export const ttl: CommandDefinition = {
   summary: 'Returns the time to live of a key in seconds.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: false,
   inEventualBuckets: 'read',
   peeks: true,
   execute(context, args) {
@@ -22,4 +21,4 @@ export const ttl: CommandDefinition = {
     if (record.expiresAtMs === 0) return -1;
     return Math.floor((Math.max(0, record.expiresAtMs - context.nowMs) + 500) / 1000);
   },
-};
+});

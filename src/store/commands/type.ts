@@ -1,12 +1,12 @@
 /** TYPE key */
 import { typeOfStored } from '../collections/stored-value.js';
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { SimpleString } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
 const NONE = new SimpleString('none');
 
-export const type: CommandDefinition = {
+export const type = defineCommand({
   ...ONE_KEY,
   name: 'type',
   id: 34,
@@ -17,7 +17,6 @@ export const type: CommandDefinition = {
   summary: 'Returns the kind of value that a key holds.',
   syntax: 'key',
   complexity: 'O(1)',
-  isWrite: false,
   keyAccess: ['none'],
   inEventualBuckets: 'read',
   peeks: true,
@@ -25,4 +24,4 @@ export const type: CommandDefinition = {
     const record = context.keyspace.find(args[0]!);
     return record === undefined ? NONE : new SimpleString(typeOfStored(record.value));
   },
-};
+});

@@ -1,8 +1,8 @@
 /** UNLINK key [key ...] */
-import type { CommandDefinition } from '../command.js';
+import { defineCommand } from '../command.js';
 import { del } from './del.js';
 
-export const unlink: CommandDefinition = {
+export const unlink = defineCommand({
   ...del,
   name: 'unlink',
   id: 23,
@@ -13,6 +13,5 @@ export const unlink: CommandDefinition = {
   summary: 'Removes keys, as DEL does.',
   syntax: 'key...',
   complexity: 'O(N) for N keys',
-  isWrite: true,
   inEventualBuckets: 'write',
-};
+});

@@ -7,10 +7,10 @@
  */
 import { clampToSafe, integerText, parseCount, parseInteger } from '../arguments.js';
 import { findCollection } from '../collections/collection.js';
-import type { CommandDefinition, Demand } from '../command.js';
+import { type CommandDefinition, type Demand, defineCommand } from '../command.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { isArrayReply, NULL_ARRAY } from '../reply.js';
-import { countedKeys, WRITES_COLLECTION } from '../shapes.js';
+import { countedKeys } from '../shapes.js';
 import { refusalOfTimeout, waitingFor } from '../waiting.js';
 import { lmove, rpoplpush } from './list/lmove.js';
 import { lmpop } from './list/lmpop.js';
@@ -42,8 +42,7 @@ class PopDemand implements Demand {
 }
 
 function ofFirstKey(pop: CommandDefinition, details: Details, what: string): CommandDefinition {
-  return {
-    ...WRITES_COLLECTION,
+  return defineCommand({
     ...details,
     arity: -3,
     firstKey: 1,
@@ -72,13 +71,13 @@ function ofFirstKey(pop: CommandDefinition, details: Details, what: string): Com
       }
       return NULL_ARRAY;
     },
-  };
+  });
 }
 
 function moving(move: CommandDefinition, details: Details): CommandDefinition {
   const validate = (args: readonly Buffer[]) =>
     move.validate?.(args.slice(0, -1)) ?? refusalOfTimeout(args.at(-1)!);
-  return {
+  return defineCommand({
     ...move,
     ...details,
     arity: move.arity + 1,
@@ -88,17 +87,17 @@ function moving(move: CommandDefinition, details: Details): CommandDefinition {
     validate,
     waitingOf: (args) => waitingFor(args.at(-1)!, [new PopDemand(move, args[0]!, args)]),
     execute: (context, args) => validate(args) ?? move.execute(context, args.slice(0, -1)),
-  };
+  });
 }
 
 function ofSeveral(pop: CommandDefinition, details: Details): CommandDefinition {
   const validate = (args: readonly Buffer[]) => pop.validate?.(args.slice(1)) ?? refusalOfTimeout(args[0]!);
-  return {
+  return defineCommand({
     ...pop,
     ...details,
     arity: pop.arity - 1,
     keysOf: countedKeys(2),
-    flags: ['write', 'blocking', 'movablekeys'],
+    flags: ['write', 'blocking'],
     keyAccess: ['both'],
     summary: `${pop.summary} Waits until there are some.`,
     syntax: `timeout ${pop.syntax}`,
@@ -116,7 +115,7 @@ function ofSeveral(pop: CommandDefinition, details: Details): CommandDefinition 
     },
     estimateElements: (sizes, args) => pop.estimateElements?.(sizes, args.slice(1)) ?? 0,
     execute: (context, args) => validate(args) ?? pop.execute(context, args.slice(1)),
-  };
+  });
 }
 
 /** In the order of their ids, which are from 430 to 449. */

@@ -146,7 +146,7 @@ class WriteRecorder implements KeySpace, ExecutionContext {
 const recorder = new WriteRecorder();
 
 /**
- * Returns the record that a command of kind `write` stores, given the arguments for one key (`wordsPerPart` of them, if the
+ * Returns the record that a command of kind `write` stores, given the arguments for one key (`keyStep` of them, if the
  * command can be split). Returns an error for invalid arguments, and for options that read the current record.
  */
 export function writeOf(

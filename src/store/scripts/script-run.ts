@@ -121,7 +121,7 @@ export class ScriptRun implements ScriptHost {
     if (tooLarge !== undefined) return tooLarge;
     if (this.#level >= 2 && INSPECTING_COMMANDS.has(name)) return this.#inspect(name, args);
     const isOwn = OWN_COMMANDS.has(name);
-    if (!isOwn && (definition === undefined || definition.internal === true))
+    if (!isOwn && (definition === undefined || definition.internal))
       return failure(CONNECTION_COMMANDS.test(name) ? NOT_ALLOWED : UNKNOWN);
     const denial = this.#rights.denial(name, definition, args);
     if (denial !== undefined) return failure(DENIALS[denial]);

@@ -1,12 +1,12 @@
 /** QUOIN.NEXT key -> a number that grows by one with each call. It is the command that the next release adds. */
-import type { CommandDefinition } from '../../../src/store/command.js';
+import { defineCommand } from '../../../src/store/command.js';
 import { incr } from '../../../src/store/commands/incr.js';
 
-export const quoinNext: CommandDefinition = {
+export const quoinNext = defineCommand({
   ...incr,
   name: 'quoin.next',
   id: 9000,
   level: 2,
   since: '99.0.0',
   summary: 'Counts up a key.',
-};
+});

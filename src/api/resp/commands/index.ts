@@ -117,7 +117,7 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
 
 /** The commands of one server. */
 export function createCommandTable(): CommandTable {
-  const ofStore = ALL_COMMANDS.filter(({ internal }) => internal !== true).map(
+  const ofStore = ALL_COMMANDS.filter(({ internal }) => !internal).map(
     (data) =>
       new CommandEntry({
         shape: data,

@@ -1,10 +1,10 @@
 /** GEOADD, GEOPOS, GEOHASH and GEODIST. */
 import { integerText, isWord, SYNTAX_ERROR } from '../../arguments.js';
 import { SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import type { KeySpace } from '../../key-space-contract.js';
 import { ErrorReply, NULL_ARRAY } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { zadd } from '../sorted-set/zadd.js';
 import {
   cellOf,
@@ -32,9 +32,8 @@ function asScores(args: readonly Buffer[]): Buffer[] | ErrorReply {
   return words;
 }
 
-export const geoadd: CommandDefinition = {
+export const geoadd = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'geoadd',
   id: 450,
   arity: -5,
@@ -52,7 +51,7 @@ export const geoadd: CommandDefinition = {
     const words = asScores(args);
     return words instanceof ErrorReply ? words : zadd.execute(context, words);
   },
-};
+});
 
 /** Returns the location of each member, or undefined for one that does not exist. */
 function placesOf(keyspace: KeySpace, [key, ...members]: readonly Buffer[]): (Place | undefined)[] {
@@ -65,14 +64,13 @@ function placesOf(keyspace: KeySpace, [key, ...members]: readonly Buffer[]): (Pl
 
 const READS_PLACES = {
   ...ONE_KEY,
-  ...READS_COLLECTION,
   flags: ['readonly'],
   category: 'geo',
   since: '3.2.0',
   complexity: 'O(1) for each member',
 } as const;
 
-export const geopos: CommandDefinition = {
+export const geopos = defineCommand({
   ...READS_PLACES,
   name: 'geopos',
   id: 451,
@@ -81,9 +79,9 @@ export const geopos: CommandDefinition = {
   syntax: 'key [member...]',
   execute: ({ keyspace }, args) =>
     placesOf(keyspace, args).map((place) => (place === undefined ? NULL_ARRAY : placeReply(place))),
-};
+});
 
-export const geohash: CommandDefinition = {
+export const geohash = defineCommand({
   ...READS_PLACES,
   name: 'geohash',
   id: 452,
@@ -94,9 +92,9 @@ export const geohash: CommandDefinition = {
     placesOf(keyspace, args).map((place) =>
       place === undefined ? null : Buffer.from(geohashText(place), 'latin1'),
     ),
-};
+});
 
-export const geodist: CommandDefinition = {
+export const geodist = defineCommand({
   ...READS_PLACES,
   name: 'geodist',
   id: 453,
@@ -112,4 +110,4 @@ export const geodist: CommandDefinition = {
       ? null
       : distanceReply(metersBetween(one, other) / unitMeters);
   },
-};
+});

@@ -1,11 +1,11 @@
 /** GEOSEARCH, GEOSEARCHSTORE, and their older forms GEORADIUS and GEORADIUSBYMEMBER. */
 import type { CollectionSizes } from '../../collections/collection-sizes.js';
 import { SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import type { KeyShape } from '../../command-keys.js';
 import type { KeySpace } from '../../key-space-contract.js';
 import { ErrorReply, type Reply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION, TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY, TWO_KEYS } from '../../shapes.js';
 import { type FoundMember, findSpans, membersWithin } from './area.js';
 import { type Place, placeOfScore } from './geohash.js';
 import { parseSearch, type SearchForm, type SearchRequest } from './search-request.js';
@@ -92,23 +92,20 @@ function traitsOf(form: SearchForm) {
   if (form.destination === undefined)
     return {
       ...ONE_KEY,
-      ...READS_COLLECTION,
       flags: ['readonly'],
       syntax: `key ${area} ${DETAILS}`,
     } as const;
   if (form.destination === 'first')
     return {
       ...TWO_KEYS,
-      ...WRITES_COLLECTION,
       flags: ['write', 'denyoom'],
       keyAccess: ['write', 'read'],
       syntax: `destination source ${area} [STOREDIST]`,
     } as const;
   return {
     ...ONE_KEY,
-    ...WRITES_COLLECTION,
     keysOf: (args: readonly Buffer[]) => keysOf(form, args),
-    flags: ['write', 'denyoom', 'movablekeys'],
+    flags: ['write', 'denyoom'],
     keyAccess: ['read', 'write'],
     syntax: `key ${area} ${DETAILS} [STORE key|STOREDIST key]`,
   } as const;
@@ -120,7 +117,7 @@ function searching(
   const { name, id, arity, since, centre, destination } = form;
   const verb =
     destination === undefined ? 'Returns' : destination === 'first' ? 'Stores' : 'Returns or stores';
-  return {
+  return defineCommand({
     ...traitsOf(form),
     name,
     id,
@@ -135,7 +132,7 @@ function searching(
     },
     estimateElements: (sizes, args) => estimateSearch(sizes, form, args),
     execute: ({ keyspace }, args) => search(keyspace, form, args),
-  };
+  });
 }
 
 /** In the order of their ids. */

@@ -1,11 +1,10 @@
 /** HDEL key field [field ...] -> how many fields were there */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hdel: CommandDefinition = {
+export const hdel = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'hdel',
   id: 205,
   arity: -3,
@@ -24,4 +23,4 @@ export const hdel: CommandDefinition = {
     if (hash.size !== sizeBefore) hash.save();
     return removed;
   },
-};
+});

@@ -1,11 +1,10 @@
 /** HEXISTS key field */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hexists: CommandDefinition = {
+export const hexists = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'hexists',
   id: 208,
   arity: 3,
@@ -17,4 +16,4 @@ export const hexists: CommandDefinition = {
   syntax: 'key field',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => (Hash.find(keyspace, args[0]!)?.has(args[1]!) === true ? 1 : 0),
-};
+});

@@ -1,12 +1,11 @@
 /** HEXPIRE key seconds [NX | XX | GT | LT] FIELDS count field [field ...] */
 import { fieldExpiryCommand } from '../../collections/field-expiry.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { EX } from '../../expiry.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hexpire: CommandDefinition = {
+export const hexpire = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   ...fieldExpiryCommand('hexpire', EX),
   name: 'hexpire',
   id: 216,
@@ -17,4 +16,4 @@ export const hexpire: CommandDefinition = {
   summary: 'Sets the time to live of fields in seconds.',
   syntax: 'key seconds [NX|XX|GT|LT] FIELDS numfields field...',
   complexity: 'O(N) for N fields',
-};
+});

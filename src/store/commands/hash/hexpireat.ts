@@ -1,13 +1,12 @@
 /** HEXPIREAT key unix-time-seconds [NX | XX | GT | LT] FIELDS count field [field ...] */
 import { fieldExpiryCommand } from '../../collections/field-expiry.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { EXAT, expiryOnOtherClock } from '../../expiry.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { hpexpireat } from './hpexpireat.js';
 
-export const hexpireat: CommandDefinition = {
+export const hexpireat = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   ...fieldExpiryCommand('hexpireat', EXAT),
   name: 'hexpireat',
   id: 218,
@@ -22,4 +21,4 @@ export const hexpireat: CommandDefinition = {
     const at = expiryOnOtherClock(args[1]!, EXAT, aheadMs);
     return at && { definition: hpexpireat, args: [args[0]!, at, ...args.slice(2)] };
   },
-};
+});

@@ -1,13 +1,12 @@
 /** HEXPIRETIME key FIELDS count field [field ...] */
 import { fieldTimeCommand, toSeconds } from '../../collections/field-expiry.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { isArrayReply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { hpexpiretime, timesOnOtherClock } from './hpexpiretime.js';
 
-export const hexpiretime: CommandDefinition = {
+export const hexpiretime = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   ...fieldTimeCommand((at) => toSeconds(at)),
   name: 'hexpiretime',
   id: 222,
@@ -30,4 +29,4 @@ export const hexpiretime: CommandDefinition = {
       },
     };
   },
-};
+});

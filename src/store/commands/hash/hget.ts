@@ -1,11 +1,10 @@
 /** HGET key field */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hget: CommandDefinition = {
+export const hget = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'hget',
   id: 203,
   arity: 3,
@@ -16,4 +15,4 @@ export const hget: CommandDefinition = {
   syntax: 'key field',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => Hash.find(keyspace, args[0]!)?.get(args[1]!)?.value ?? null,
-};
+});

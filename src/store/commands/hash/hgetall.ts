@@ -1,12 +1,11 @@
 /** HGETALL key */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { MapReply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hgetall: CommandDefinition = {
+export const hgetall = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'hgetall',
   id: 211,
   arity: 2,
@@ -21,4 +20,4 @@ export const hgetall: CommandDefinition = {
     new MapReply(
       Array.from(Hash.find(keyspace, args[0]!)?.entries() ?? [], ([field, { value }]) => [field, value]),
     ),
-};
+});

@@ -1,15 +1,14 @@
 /** HGETDEL key FIELDS count field [field ...] */
 import { parseFields } from '../../collections/field-expiry.js';
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 const NO_COUNT = ErrorReply.of('WRONG_ARGUMENTS', 'Number of fields must be a positive integer');
 
-export const hgetdel: CommandDefinition = {
+export const hgetdel = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'hgetdel',
   id: 225,
   level: 2,
@@ -37,4 +36,4 @@ export const hgetdel: CommandDefinition = {
     if (values.some((value) => value !== null)) hash?.save();
     return values;
   },
-};
+});

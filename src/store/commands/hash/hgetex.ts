@@ -1,16 +1,15 @@
 /** HGETEX key [EX s | PX ms | EXAT s | PXAT ms | PERSIST] FIELDS count field [field ...] */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import { noteEvents } from '../../noted-events.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { type FieldSyntax, parseFieldOptions, shiftFieldOptions } from './field-options.js';
 
 const SYNTAX: FieldSyntax = { commandName: 'hgetex', untimedOption: 'PERSIST', hasValues: false };
 
-export const hgetex: CommandDefinition = {
+export const hgetex: CommandDefinition = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'hgetex',
   id: 226,
   level: 2,
@@ -54,4 +53,4 @@ export const hgetex: CommandDefinition = {
     hash.save();
     return values;
   },
-};
+});

@@ -1,16 +1,15 @@
 /** HINCRBY key field increment */
 import { addIntegers, integerText, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { OVERFLOW } from '../../increment.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 const NO_INTEGER_THERE = ErrorReply.of('WRONG_ARGUMENTS', 'hash value is not an integer');
 
-export const hincrby: CommandDefinition = {
+export const hincrby = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'hincrby',
   id: 212,
   arity: 4,
@@ -35,4 +34,4 @@ export const hincrby: CommandDefinition = {
     hash.save();
     return sum;
   },
-};
+});

@@ -1,7 +1,7 @@
 /** HINCRBYFLOAT key field increment */
 import { NOT_A_FLOAT } from '../../arguments.js';
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import {
   addExtendedFloats,
   formatExtendedFloat,
@@ -10,15 +10,14 @@ import {
   ZERO,
 } from '../../extended-float.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { NOT_FINITE } from '../incrbyfloat.js';
 
 const NO_FLOAT_THERE = ErrorReply.of('WRONG_ARGUMENTS', 'hash value is not a float');
 const INFINITE_INCREMENT = ErrorReply.of('WRONG_ARGUMENTS', 'value is NaN or Infinity');
 
-export const hincrbyfloat: CommandDefinition = {
+export const hincrbyfloat = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'hincrbyfloat',
   id: 213,
   arity: 4,
@@ -45,4 +44,4 @@ export const hincrbyfloat: CommandDefinition = {
     hash.save();
     return value;
   },
-};
+});

@@ -1,11 +1,10 @@
 /** HKEYS key */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hkeys: CommandDefinition = {
+export const hkeys = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'hkeys',
   id: 209,
   arity: 2,
@@ -17,4 +16,4 @@ export const hkeys: CommandDefinition = {
   complexity: 'O(N) for N fields',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
   execute: ({ keyspace }, args) => Hash.find(keyspace, args[0]!)?.names() ?? [],
-};
+});

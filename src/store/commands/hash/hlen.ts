@@ -1,11 +1,10 @@
 /** HLEN key */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hlen: CommandDefinition = {
+export const hlen = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'hlen',
   id: 206,
   arity: 2,
@@ -17,4 +16,4 @@ export const hlen: CommandDefinition = {
   syntax: 'key',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => Hash.find(keyspace, args[0]!)?.size ?? 0,
-};
+});

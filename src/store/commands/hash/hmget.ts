@@ -1,11 +1,10 @@
 /** HMGET key field [field ...] */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hmget: CommandDefinition = {
+export const hmget = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'hmget',
   id: 204,
   arity: -3,
@@ -19,4 +18,4 @@ export const hmget: CommandDefinition = {
     const hash = Hash.find(keyspace, args[0]!);
     return args.slice(1).map((field) => hash?.get(field)?.value ?? null);
   },
-};
+});

@@ -1,12 +1,11 @@
 /** HMSET key field value [field value ...] */
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { OK } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { checkFields, checkPairs, setFields } from './hset.js';
 
-export const hmset: CommandDefinition = {
+export const hmset = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'hmset',
   id: 201,
   arity: -4,
@@ -23,4 +22,4 @@ export const hmset: CommandDefinition = {
     setFields(keyspace, args);
     return OK;
   },
-};
+});

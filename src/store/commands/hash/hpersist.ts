@@ -1,11 +1,10 @@
 /** HPERSIST key FIELDS count field [field ...] */
 import { checkFields, persistFields } from '../../collections/field-expiry.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hpersist: CommandDefinition = {
+export const hpersist = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'hpersist',
   id: 224,
   arity: -5,
@@ -17,4 +16,4 @@ export const hpersist: CommandDefinition = {
   complexity: 'O(N) for N fields',
   validate: checkFields,
   execute: persistFields,
-};
+});

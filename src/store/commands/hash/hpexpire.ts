@@ -1,12 +1,11 @@
 /** HPEXPIRE key milliseconds [NX | XX | GT | LT] FIELDS count field [field ...] */
 import { fieldExpiryCommand } from '../../collections/field-expiry.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { PX } from '../../expiry.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hpexpire: CommandDefinition = {
+export const hpexpire = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   ...fieldExpiryCommand('hpexpire', PX),
   name: 'hpexpire',
   id: 217,
@@ -17,4 +16,4 @@ export const hpexpire: CommandDefinition = {
   summary: 'Sets the time to live of fields in milliseconds.',
   syntax: 'key milliseconds [NX|XX|GT|LT] FIELDS numfields field...',
   complexity: 'O(N) for N fields',
-};
+});

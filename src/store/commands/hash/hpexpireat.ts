@@ -1,12 +1,11 @@
 /** HPEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT] FIELDS count field [field ...] */
 import { fieldExpiryCommand } from '../../collections/field-expiry.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import { expiryOnOtherClock, PXAT } from '../../expiry.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hpexpireat: CommandDefinition = {
+export const hpexpireat: CommandDefinition = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   ...fieldExpiryCommand('hpexpireat', PXAT),
   name: 'hpexpireat',
   id: 219,
@@ -21,4 +20,4 @@ export const hpexpireat: CommandDefinition = {
     const at = expiryOnOtherClock(args[1]!, PXAT, aheadMs);
     return at && { definition: hpexpireat, args: [args[0]!, at, ...args.slice(2)] };
   },
-};
+});

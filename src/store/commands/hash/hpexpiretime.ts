@@ -1,8 +1,8 @@
 /** HPEXPIRETIME key FIELDS count field [field ...] */
 import { fieldTimeCommand } from '../../collections/field-expiry.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import { isArrayReply, type Reply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 /** Converts the expiry times in a reply back from a clock that is `aheadMs` ahead. */
 export function timesOnOtherClock(reply: Reply, aheadMs: number): Reply {
@@ -10,9 +10,8 @@ export function timesOnOtherClock(reply: Reply, aheadMs: number): Reply {
   return reply.map((at) => (typeof at === 'number' && at >= 0 ? at - aheadMs : at));
 }
 
-export const hpexpiretime: CommandDefinition = {
+export const hpexpiretime: CommandDefinition = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   ...fieldTimeCommand((at) => at),
   name: 'hpexpiretime',
   id: 223,
@@ -26,4 +25,4 @@ export const hpexpiretime: CommandDefinition = {
   onOtherClock(args, aheadMs) {
     return { definition: hpexpiretime, args, restore: (reply) => timesOnOtherClock(reply, aheadMs) };
   },
-};
+});

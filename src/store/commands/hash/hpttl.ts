@@ -1,11 +1,10 @@
 /** HPTTL key FIELDS count field [field ...] */
 import { fieldTimeCommand } from '../../collections/field-expiry.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hpttl: CommandDefinition = {
+export const hpttl = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   ...fieldTimeCommand((at, nowMs) => at - nowMs),
   name: 'hpttl',
   id: 221,
@@ -16,4 +15,4 @@ export const hpttl: CommandDefinition = {
   summary: 'Returns the time to live of fields in milliseconds.',
   syntax: 'key FIELDS numfields field...',
   complexity: 'O(N) for N fields',
-};
+});

@@ -2,9 +2,9 @@
 import { isWord, SYNTAX_ERROR } from '../../arguments.js';
 import { Hash } from '../../collections/hash.js';
 import { Dice, parsePickCount, pickMembers } from '../../collections/picks.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply, PairsReply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 function check(args: readonly Buffer[]): ErrorReply | undefined {
   if (args.length === 1) return undefined;
@@ -13,9 +13,8 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   return args.length > 3 || (args.length === 3 && !isWord(args[2]!, 'WITHVALUES')) ? SYNTAX_ERROR : undefined;
 }
 
-export const hrandfield: CommandDefinition = {
+export const hrandfield = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'hrandfield',
   id: 214,
   arity: -2,
@@ -41,4 +40,4 @@ export const hrandfield: CommandDefinition = {
     if (count === undefined) return pairs[0]?.[0] ?? hash.names()[0] ?? null;
     return args.length < 3 ? pairs.map(([field]) => field) : new PairsReply(pairs);
   },
-};
+});

@@ -1,13 +1,12 @@
 /** HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES] */
 import { Hash } from '../../collections/hash.js';
 import { checkCursor, NO_MEMBERS, parseMemberScan, scanMembers } from '../../collections/members.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply, type Reply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hscan: CommandDefinition = {
+export const hscan = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'hscan',
   id: 215,
   arity: -3,
@@ -33,4 +32,4 @@ export const hscan: CommandDefinition = {
     }
     return [Buffer.from(String(next)), found];
   },
-};
+});

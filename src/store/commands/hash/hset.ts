@@ -2,10 +2,10 @@
 import { wrongArgumentCount } from '../../arguments.js';
 import { refusalOfNames } from '../../collections/collection.js';
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import type { KeySpace } from '../../key-space-contract.js';
 import type { ErrorReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 /** Rejects a field without a value. */
 export function checkPairs(args: readonly Buffer[], commandName: string): ErrorReply | undefined {
@@ -29,9 +29,8 @@ export function setFields(keyspace: KeySpace, args: readonly Buffer[]): number {
   return added;
 }
 
-export const hset: CommandDefinition = {
+export const hset = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'hset',
   id: 200,
   arity: -4,
@@ -43,4 +42,4 @@ export const hset: CommandDefinition = {
   complexity: 'O(N) for N fields',
   validate: (args) => checkFields(args, 'hset'),
   execute: ({ keyspace }, args) => checkPairs(args, 'hset') ?? setFields(keyspace, args),
-};
+});

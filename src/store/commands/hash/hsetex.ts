@@ -1,10 +1,10 @@
 /** HSETEX key [FNX | FXX] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] FIELDS count field value [field value ...] -> 1, or 0 if nothing was set */
 import { refusalOfNames } from '../../collections/collection.js';
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import { noteEvents } from '../../noted-events.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { type FieldSyntax, parseFieldOptions, shiftFieldOptions } from './field-options.js';
 
 const SYNTAX: FieldSyntax = { commandName: 'hsetex', untimedOption: 'KEEPTTL', hasValues: true };
@@ -13,9 +13,8 @@ function dropValues(pairs: readonly Buffer[]): Buffer[] {
   return pairs.filter((_, position) => position % 2 === 0);
 }
 
-export const hsetex: CommandDefinition = {
+export const hsetex: CommandDefinition = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'hsetex',
   id: 227,
   level: 2,
@@ -56,4 +55,4 @@ export const hsetex: CommandDefinition = {
     hash.save();
     return 1;
   },
-};
+});

@@ -1,11 +1,10 @@
 /** HSETNX key field value */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hsetnx: CommandDefinition = {
+export const hsetnx = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'hsetnx',
   id: 202,
   arity: 4,
@@ -22,4 +21,4 @@ export const hsetnx: CommandDefinition = {
     hash.save();
     return 1;
   },
-};
+});

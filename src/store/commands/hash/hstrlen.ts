@@ -1,11 +1,10 @@
 /** HSTRLEN key field */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hstrlen: CommandDefinition = {
+export const hstrlen = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'hstrlen',
   id: 207,
   arity: 3,
@@ -17,4 +16,4 @@ export const hstrlen: CommandDefinition = {
   syntax: 'key field',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => Hash.find(keyspace, args[0]!)?.get(args[1]!)?.value.length ?? 0,
-};
+});

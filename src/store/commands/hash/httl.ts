@@ -1,11 +1,10 @@
 /** HTTL key FIELDS count field [field ...] */
 import { fieldTimeCommand, toSeconds } from '../../collections/field-expiry.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const httl: CommandDefinition = {
+export const httl = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   ...fieldTimeCommand((at, nowMs) => toSeconds(at - nowMs)),
   name: 'httl',
   id: 220,
@@ -16,4 +15,4 @@ export const httl: CommandDefinition = {
   summary: 'Returns the time to live of fields in seconds.',
   syntax: 'key FIELDS numfields field...',
   complexity: 'O(N) for N fields',
-};
+});

@@ -1,11 +1,10 @@
 /** HVALS key */
 import { Hash } from '../../collections/hash.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const hvals: CommandDefinition = {
+export const hvals = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'hvals',
   id: 210,
   arity: 2,
@@ -18,4 +17,4 @@ export const hvals: CommandDefinition = {
   estimateElements: (sizes, args) => sizes.count(args[0]!),
   execute: ({ keyspace }, args) =>
     Array.from(Hash.find(keyspace, args[0]!)?.entries() ?? [], ([, { value }]) => value),
-};
+});

@@ -1,12 +1,11 @@
 /** LINDEX key index */
 import { clampToSafe, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
 import { List } from '../../collections/list.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const lindex: CommandDefinition = {
+export const lindex = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'lindex',
   id: 287,
   arity: 3,
@@ -22,4 +21,4 @@ export const lindex: CommandDefinition = {
     const index = parseInteger(args[1]!);
     return index === undefined ? NOT_AN_INTEGER : (list.at(clampToSafe(index))?.value ?? null);
   },
-};
+});

@@ -2,18 +2,17 @@
 
 import { isWord, SYNTAX_ERROR } from '../../arguments.js';
 import { List, type PlacedElement } from '../../collections/list.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import type { ErrorReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { estimateSearch } from './search-size.js';
 
 function check(args: readonly Buffer[]): ErrorReply | undefined {
   return isWord(args[1]!, 'BEFORE') || isWord(args[1]!, 'AFTER') ? undefined : SYNTAX_ERROR;
 }
 
-export const linsert: CommandDefinition = {
+export const linsert = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'linsert',
   id: 292,
   arity: 5,
@@ -41,4 +40,4 @@ export const linsert: CommandDefinition = {
     list.save();
     return list.length;
   },
-};
+});

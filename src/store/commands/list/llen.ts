@@ -1,11 +1,10 @@
 /** LLEN key */
 import { List } from '../../collections/list.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const llen: CommandDefinition = {
+export const llen = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'llen',
   id: 286,
   arity: 2,
@@ -17,4 +16,4 @@ export const llen: CommandDefinition = {
   syntax: 'key',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => List.find(keyspace, args[0]!)?.length ?? 0,
-};
+});

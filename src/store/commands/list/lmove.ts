@@ -3,10 +3,10 @@
 import { levelOf } from '../../../base/levels.js';
 import { isWord, SYNTAX_ERROR } from '../../arguments.js';
 import { List, type ListEnd } from '../../collections/list.js';
-import type { CommandDefinition, ExecutionContext } from '../../command.js';
+import { type CommandDefinition, defineCommand, type ExecutionContext } from '../../command.js';
 import { noteEvents } from '../../noted-events.js';
 import type { ErrorReply } from '../../reply.js';
-import { TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { TWO_KEYS } from '../../shapes.js';
 
 /** Parses LEFT or RIGHT. Returns undefined for any other argument. */
 export function endOf(word: Buffer): ListEnd | undefined {
@@ -59,9 +59,8 @@ const MOVES: Pick<CommandDefinition, 'flags' | 'category' | 'complexity' | 'keyA
   keyAccess: ['both', 'write'],
 };
 
-export const lmove: CommandDefinition = {
+export const lmove = defineCommand({
   ...TWO_KEYS,
-  ...WRITES_COLLECTION,
   ...MOVES,
   name: 'lmove',
   id: 294,
@@ -71,11 +70,10 @@ export const lmove: CommandDefinition = {
   syntax: 'source destination (LEFT|RIGHT) (LEFT|RIGHT)',
   validate: check,
   execute: (context, args) => check(args) ?? moveElement(context, args, endOf(args[2]!)!, endOf(args[3]!)!),
-};
+});
 
-export const rpoplpush: CommandDefinition = {
+export const rpoplpush = defineCommand({
   ...TWO_KEYS,
-  ...WRITES_COLLECTION,
   ...MOVES,
   name: 'rpoplpush',
   id: 295,
@@ -84,4 +82,4 @@ export const rpoplpush: CommandDefinition = {
   summary: 'Moves the last element of a list to the beginning of another one, and returns it.',
   syntax: 'source destination',
   execute: (context, args) => moveElement(context, args, 'right', 'left'),
-};
+});

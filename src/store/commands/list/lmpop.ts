@@ -2,10 +2,10 @@
 
 import { clampToSafe, isWord, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { List, type ListEnd } from '../../collections/list.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { noteEvents } from '../../noted-events.js';
 import { ErrorReply, NULL_ARRAY } from '../../reply.js';
-import { countedKeys, MOVING_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { countedKeys, MOVING_KEYS } from '../../shapes.js';
 import { endOf } from './lmove.js';
 
 const NO_KEYS = ErrorReply.of('WRONG_ARGUMENTS', 'numkeys should be greater than 0');
@@ -32,14 +32,13 @@ function parse(args: readonly Buffer[]): Wanted | ErrorReply {
   return others.length > 0 ? SYNTAX_ERROR : { keys, end, count: clampToSafe(count) };
 }
 
-export const lmpop: CommandDefinition = {
+export const lmpop = defineCommand({
   ...MOVING_KEYS,
-  ...WRITES_COLLECTION,
   keysOf: countedKeys(1),
   name: 'lmpop',
   id: 296,
   arity: -4,
-  flags: ['write', 'movablekeys'],
+  flags: ['write'],
   category: 'list',
   since: '7.0.0',
   summary: 'Removes elements of the first list that has any, and returns them with its key.',
@@ -69,4 +68,4 @@ export const lmpop: CommandDefinition = {
     }
     return NULL_ARRAY;
   },
-};
+});

@@ -10,9 +10,9 @@ import {
   SYNTAX_ERROR,
 } from '../../arguments.js';
 import { List } from '../../collections/list.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { estimateSearch } from './search-size.js';
 
 const NO_RANK = ErrorReply.of(
@@ -57,9 +57,8 @@ function parse(args: readonly Buffer[]): Search | ErrorReply {
   return search;
 }
 
-export const lpos: CommandDefinition = {
+export const lpos = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'lpos',
   id: 293,
   arity: -3,
@@ -97,4 +96,4 @@ export const lpos: CommandDefinition = {
     }, isReverse);
     return count === undefined ? (indexes[0] ?? null) : indexes;
   },
-};
+});

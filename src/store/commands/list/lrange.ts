@@ -2,9 +2,9 @@
 import { FIRST_LEVEL } from '../../../base/levels.js';
 import { clampToSafe, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
 import { List } from '../../collections/list.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { type ErrorReply, OK } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 function check(args: readonly Buffer[]): ErrorReply | undefined {
   return args.slice(1).some((index) => parseInteger(index) === undefined) ? NOT_AN_INTEGER : undefined;
@@ -18,9 +18,8 @@ function ranksIn(list: List, args: readonly Buffer[]): { readonly first: number;
   return first < end ? { first, end } : { first: 0, end: 0 };
 }
 
-export const lrange: CommandDefinition = {
+export const lrange = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'lrange',
   id: 289,
   arity: 4,
@@ -40,11 +39,10 @@ export const lrange: CommandDefinition = {
     const { first, end } = ranksIn(list, args);
     return list.range(first, end - first);
   },
-};
+});
 
-export const ltrim: CommandDefinition = {
+export const ltrim = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'ltrim',
   id: 290,
   arity: 4,
@@ -67,4 +65,4 @@ export const ltrim: CommandDefinition = {
     list.save();
     return OK;
   },
-};
+});

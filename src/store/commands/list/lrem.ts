@@ -2,18 +2,17 @@
 
 import { clampToSafe, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
 import { List } from '../../collections/list.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import type { ErrorReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { estimateSearch } from './search-size.js';
 
 function check(args: readonly Buffer[]): ErrorReply | undefined {
   return parseInteger(args[1]!) === undefined ? NOT_AN_INTEGER : undefined;
 }
 
-export const lrem: CommandDefinition = {
+export const lrem = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'lrem',
   id: 291,
   arity: 4,
@@ -40,4 +39,4 @@ export const lrem: CommandDefinition = {
     if (removedCount > 0) list.save();
     return removedCount;
   },
-};
+});

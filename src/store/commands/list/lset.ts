@@ -1,15 +1,14 @@
 /** LSET key index element */
 import { clampToSafe, NO_SUCH_KEY, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
 import { List } from '../../collections/list.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply, OK } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 const OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'index out of range');
 
-export const lset: CommandDefinition = {
+export const lset = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'lset',
   id: 288,
   arity: 4,
@@ -30,4 +29,4 @@ export const lset: CommandDefinition = {
     list.save();
     return OK;
   },
-};
+});

@@ -1,9 +1,9 @@
 /** LPOP key [count], RPOP key [count] */
 import { clampToSafe, parseInteger, wrongArgumentCount } from '../../arguments.js';
 import { List, type ListEnd } from '../../collections/list.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import { ErrorReply, NULL_ARRAY } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 const OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'value is out of range, must be positive');
 
@@ -15,9 +15,8 @@ function popping(end: ListEnd, details: Details): CommandDefinition {
     const count = args[1] === undefined ? 0 : parseInteger(args[1]);
     return count === undefined || count < 0 ? OUT_OF_RANGE : undefined;
   };
-  return {
+  return defineCommand({
     ...ONE_KEY,
-    ...WRITES_COLLECTION,
     ...details,
     arity: -2,
     flags: ['write', 'fast'],
@@ -39,7 +38,7 @@ function popping(end: ListEnd, details: Details): CommandDefinition {
       // Nothing is popped from a list that has lost its elements.
       return count === undefined ? (popped[0] ?? null) : popped;
     },
-  };
+  });
 }
 
 export const lpop = popping('left', {

@@ -1,14 +1,13 @@
 /** LPUSH, RPUSH, LPUSHX and RPUSHX. */
 import { List, type ListEnd } from '../../collections/list.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'since' | 'summary'>;
 
 function pushing(end: ListEnd, createsList: boolean, details: Details): CommandDefinition {
-  return {
+  return defineCommand({
     ...ONE_KEY,
-    ...WRITES_COLLECTION,
     ...details,
     arity: -3,
     flags: ['write', 'denyoom', 'fast'],
@@ -22,7 +21,7 @@ function pushing(end: ListEnd, createsList: boolean, details: Details): CommandD
       list.save();
       return list.length;
     },
-  };
+  });
 }
 
 export const lpush = pushing('left', true, {

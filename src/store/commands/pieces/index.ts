@@ -4,7 +4,7 @@
  */
 import { DecodeError } from '../../../base/bytes.js';
 import { NOT_AN_INTEGER, parseCount } from '../../arguments.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import type { KeySpace } from '../../key-space-contract.js';
 import { decodePiecedCall, encodePiecedCall, headInArgument } from '../../pieces/pieced-call.js';
 import { PiecedString } from '../../pieces/pieced-string.js';
@@ -18,9 +18,7 @@ const OF_PIECES = {
   ...ONE_KEY,
   flags: ['write', 'denyoom'],
   category: 'string',
-  isWrite: true,
   inEventualBuckets: 'control',
-  internal: true,
   peeks: true,
 } as const;
 
@@ -38,7 +36,7 @@ function stringOf(keyspace: KeySpace, key: Buffer, head: Buffer): PiecedString |
  * quoin.reserve key bytes -> OK. It changes nothing: before the first chunk, the leader frees memory for all of them, or rejects
  * the write.
  */
-export const quoinReserve: CommandDefinition = {
+export const quoinReserve = defineCommand({
   ...OF_PIECES,
   name: 'quoin.reserve',
   id: 150,
@@ -46,10 +44,10 @@ export const quoinReserve: CommandDefinition = {
   summary: 'Asks for room for the pieces of a write.',
   announcedBytes: (args) => parseCount(args[1]) ?? 0,
   execute: () => OK,
-};
+});
 
 /** quoin.piece key head offset keptMs bytes -> OK. The key only names the slot. */
-export const quoinPiece: CommandDefinition = {
+export const quoinPiece = defineCommand({
   ...OF_PIECES,
   name: 'quoin.piece',
   id: 151,
@@ -63,10 +61,10 @@ export const quoinPiece: CommandDefinition = {
     string.receive(offset, bytes!, nowMs + keptMs);
     return OK;
   },
-};
+});
 
 /** quoin.with-pieces key call argument... -> the reply of the command in the call (`pieces/pieced-call.ts`), or WRITE_INTERRUPTED */
-export const quoinWithPieces: CommandDefinition = {
+export const quoinWithPieces: CommandDefinition = defineCommand({
   ...OF_PIECES,
   name: 'quoin.with-pieces',
   id: 152,
@@ -79,10 +77,10 @@ export const quoinWithPieces: CommandDefinition = {
   },
   execute: ({ control, bucketId = 0 }, args) =>
     control === undefined ? NO_GROUP : control.executeWithPieces(bucketId, args),
-};
+});
 
 /** quoin.drop-pieces key head... -> OK. Chunks that already belong to a key are kept. */
-export const quoinDropPieces: CommandDefinition = {
+export const quoinDropPieces = defineCommand({
   ...OF_PIECES,
   name: 'quoin.drop-pieces',
   id: 153,
@@ -93,6 +91,6 @@ export const quoinDropPieces: CommandDefinition = {
     for (const head of heads) stringOf(keyspace, key!, head)?.discard();
     return OK;
   },
-};
+});
 
 export const PIECE_COMMANDS = [quoinReserve, quoinPiece, quoinWithPieces, quoinDropPieces];

@@ -1,12 +1,11 @@
 /** SADD key member [member ...] */
 import { refusalOfNames } from '../../collections/collection.js';
 import { MemberSet } from '../../collections/member-set.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const sadd: CommandDefinition = {
+export const sadd = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'sadd',
   id: 240,
   arity: -3,
@@ -23,4 +22,4 @@ export const sadd: CommandDefinition = {
     if (added > 0) set.save();
     return added;
   },
-};
+});

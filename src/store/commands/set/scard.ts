@@ -1,11 +1,10 @@
 /** SCARD key */
 import { MemberSet } from '../../collections/member-set.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const scard: CommandDefinition = {
+export const scard = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'scard',
   id: 245,
   arity: 2,
@@ -17,4 +16,4 @@ export const scard: CommandDefinition = {
   syntax: 'key',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => MemberSet.find(keyspace, args[0]!)?.size ?? 0,
-};
+});

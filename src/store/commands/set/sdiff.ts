@@ -1,12 +1,11 @@
 /** SDIFF key [key ...] */
 import { differenceOf } from '../../collections/set-algebra.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { SetReply } from '../../reply.js';
-import { ALL_KEYS, READS_COLLECTION } from '../../shapes.js';
+import { ALL_KEYS } from '../../shapes.js';
 
-export const sdiff: CommandDefinition = {
+export const sdiff = defineCommand({
   ...ALL_KEYS,
-  ...READS_COLLECTION,
   name: 'sdiff',
   id: 253,
   arity: -2,
@@ -18,4 +17,4 @@ export const sdiff: CommandDefinition = {
   complexity: 'O(N) for N members in all sets',
   estimateElements: (sizes, args) => sizes.countCombined('difference', args),
   execute: ({ keyspace }, args) => new SetReply([...differenceOf(keyspace, args)]),
-};
+});

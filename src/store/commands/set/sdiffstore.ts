@@ -1,12 +1,11 @@
 /** SDIFFSTORE destination key [key ...] -> how many members are stored */
 import { MemberSet } from '../../collections/member-set.js';
 import { differenceOf } from '../../collections/set-algebra.js';
-import type { CommandDefinition } from '../../command.js';
-import { ALL_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ALL_KEYS } from '../../shapes.js';
 
-export const sdiffstore: CommandDefinition = {
+export const sdiffstore = defineCommand({
   ...ALL_KEYS,
-  ...WRITES_COLLECTION,
   name: 'sdiffstore',
   id: 254,
   arity: -3,
@@ -22,4 +21,4 @@ export const sdiffstore: CommandDefinition = {
     const members = [...differenceOf(keyspace, args.slice(1))];
     return MemberSet.store(keyspace, args[0]!, members);
   },
-};
+});

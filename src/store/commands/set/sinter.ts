@@ -1,12 +1,11 @@
 /** SINTER key [key ...] */
 import { intersectionOf } from '../../collections/set-algebra.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { SetReply } from '../../reply.js';
-import { ALL_KEYS, READS_COLLECTION } from '../../shapes.js';
+import { ALL_KEYS } from '../../shapes.js';
 
-export const sinter: CommandDefinition = {
+export const sinter = defineCommand({
   ...ALL_KEYS,
-  ...READS_COLLECTION,
   name: 'sinter',
   id: 249,
   arity: -2,
@@ -18,4 +17,4 @@ export const sinter: CommandDefinition = {
   complexity: 'O(N*M) for N members of the smallest of M sets',
   estimateElements: (sizes, args) => sizes.countCombined('intersection', args),
   execute: ({ keyspace }, args) => new SetReply([...intersectionOf(keyspace, args)]),
-};
+});

@@ -1,9 +1,9 @@
 /** SINTERCARD numkeys key [key ...] [LIMIT limit] */
 import { isWord, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { intersectionOf } from '../../collections/set-algebra.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
-import { countedKeys, MOVING_KEYS, READS_COLLECTION } from '../../shapes.js';
+import { countedKeys, MOVING_KEYS } from '../../shapes.js';
 
 const NO_KEYS = ErrorReply.of('WRONG_ARGUMENTS', 'numkeys should be greater than 0');
 const TOO_FEW_WORDS = ErrorReply.of('WRONG_ARGUMENTS', "Number of keys can't be greater than number of args");
@@ -29,14 +29,13 @@ function parse(args: readonly Buffer[]): Question | ErrorReply {
   return { keys: args.slice(1, count + 1), limit: limit === 0 ? Number.POSITIVE_INFINITY : limit };
 }
 
-export const sintercard: CommandDefinition = {
-  ...READS_COLLECTION,
+export const sintercard = defineCommand({
   ...MOVING_KEYS,
   keysOf: countedKeys(1),
   name: 'sintercard',
   id: 255,
   arity: -3,
-  flags: ['readonly', 'movablekeys'],
+  flags: ['readonly'],
   category: 'set',
   since: '7.0.0',
   summary: 'Returns how many members several sets have in common.',
@@ -57,4 +56,4 @@ export const sintercard: CommandDefinition = {
     for (const _member of intersectionOf(keyspace, question.keys)) if (++count >= question.limit) break;
     return count;
   },
-};
+});

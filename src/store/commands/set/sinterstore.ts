@@ -1,12 +1,11 @@
 /** SINTERSTORE destination key [key ...] -> how many members are stored */
 import { MemberSet } from '../../collections/member-set.js';
 import { intersectionOf } from '../../collections/set-algebra.js';
-import type { CommandDefinition } from '../../command.js';
-import { ALL_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ALL_KEYS } from '../../shapes.js';
 
-export const sinterstore: CommandDefinition = {
+export const sinterstore = defineCommand({
   ...ALL_KEYS,
-  ...WRITES_COLLECTION,
   name: 'sinterstore',
   id: 250,
   arity: -3,
@@ -22,4 +21,4 @@ export const sinterstore: CommandDefinition = {
     const members = [...intersectionOf(keyspace, args.slice(1))];
     return MemberSet.store(keyspace, args[0]!, members);
   },
-};
+});

@@ -1,11 +1,10 @@
 /** SISMEMBER key member */
 import { MemberSet } from '../../collections/member-set.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const sismember: CommandDefinition = {
+export const sismember = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'sismember',
   id: 243,
   arity: 3,
@@ -17,4 +16,4 @@ export const sismember: CommandDefinition = {
   syntax: 'key member',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => (MemberSet.find(keyspace, args[0]!)?.has(args[1]!) === true ? 1 : 0),
-};
+});

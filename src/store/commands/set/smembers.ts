@@ -1,12 +1,11 @@
 /** SMEMBERS key */
 import { MemberSet } from '../../collections/member-set.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { SetReply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const smembers: CommandDefinition = {
+export const smembers = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'smembers',
   id: 242,
   arity: 2,
@@ -18,4 +17,4 @@ export const smembers: CommandDefinition = {
   complexity: 'O(N) for N members',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
   execute: ({ keyspace }, args) => new SetReply(MemberSet.find(keyspace, args[0]!)?.all() ?? []),
-};
+});

@@ -1,11 +1,10 @@
 /** SMISMEMBER key member [member ...] */
 import { MemberSet } from '../../collections/member-set.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const smismember: CommandDefinition = {
+export const smismember = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'smismember',
   id: 244,
   arity: -3,
@@ -19,4 +18,4 @@ export const smismember: CommandDefinition = {
     const set = MemberSet.find(keyspace, args[0]!);
     return args.slice(1).map((member) => (set?.has(member) === true ? 1 : 0));
   },
-};
+});

@@ -1,13 +1,12 @@
 /** SMOVE source destination member */
 
 import { MemberSet } from '../../collections/member-set.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { noteEvents } from '../../noted-events.js';
-import { TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { TWO_KEYS } from '../../shapes.js';
 
-export const smove: CommandDefinition = {
+export const smove = defineCommand({
   ...TWO_KEYS,
-  ...WRITES_COLLECTION,
   name: 'smove',
   id: 248,
   arity: 4,
@@ -34,4 +33,4 @@ export const smove: CommandDefinition = {
     if (destination.add(member)) destination.save();
     return 1;
   },
-};
+});

@@ -3,9 +3,9 @@ import { FIRST_LEVEL } from '../../../base/levels.js';
 import { parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { MemberSet } from '../../collections/member-set.js';
 import { Dice } from '../../collections/picks.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply, SetReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 const OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'value is out of range, must be positive');
 
@@ -16,9 +16,8 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   return count === undefined || count < 0 ? OUT_OF_RANGE : undefined;
 }
 
-export const spop: CommandDefinition = {
+export const spop = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'spop',
   id: 246,
   arity: -2,
@@ -40,4 +39,4 @@ export const spop: CommandDefinition = {
     if (picked.length > 0) set?.save();
     return count === undefined ? (picked[0] ?? null) : new SetReply(picked);
   },
-};
+});

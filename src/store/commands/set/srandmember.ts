@@ -2,9 +2,9 @@
 import { SYNTAX_ERROR } from '../../arguments.js';
 import { MemberSet } from '../../collections/member-set.js';
 import { Dice, parsePickCount, pickMembers } from '../../collections/picks.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 function check(args: readonly Buffer[]): ErrorReply | undefined {
   if (args.length === 1) return undefined;
@@ -13,9 +13,8 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   return count instanceof ErrorReply ? count : undefined;
 }
 
-export const srandmember: CommandDefinition = {
+export const srandmember = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'srandmember',
   id: 247,
   arity: -2,
@@ -34,4 +33,4 @@ export const srandmember: CommandDefinition = {
     const picked = set === undefined ? [] : pickMembers(set.members, set.size, count ?? 1, new Dice(seed));
     return count === undefined ? (picked[0] ?? null) : picked;
   },
-};
+});

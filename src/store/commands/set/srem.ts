@@ -1,11 +1,10 @@
 /** SREM key member [member ...] */
 import { MemberSet } from '../../collections/member-set.js';
-import type { CommandDefinition } from '../../command.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const srem: CommandDefinition = {
+export const srem = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'srem',
   id: 241,
   arity: -3,
@@ -23,4 +22,4 @@ export const srem: CommandDefinition = {
     if (removed > 0) set.save();
     return removed;
   },
-};
+});

@@ -1,13 +1,12 @@
 /** SSCAN key cursor [MATCH pattern] [COUNT count] */
 import { MemberSet } from '../../collections/member-set.js';
 import { checkCursor, NO_MEMBERS, parseMemberScan, scanMembers } from '../../collections/members.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const sscan: CommandDefinition = {
+export const sscan = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'sscan',
   id: 256,
   arity: -3,
@@ -26,4 +25,4 @@ export const sscan: CommandDefinition = {
     const { next, members } = scanMembers(set.members, options);
     return [Buffer.from(String(next)), members];
   },
-};
+});

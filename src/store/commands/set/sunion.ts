@@ -1,12 +1,11 @@
 /** SUNION key [key ...] */
 import { unionOf } from '../../collections/set-algebra.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { SetReply } from '../../reply.js';
-import { ALL_KEYS, READS_COLLECTION } from '../../shapes.js';
+import { ALL_KEYS } from '../../shapes.js';
 
-export const sunion: CommandDefinition = {
+export const sunion = defineCommand({
   ...ALL_KEYS,
-  ...READS_COLLECTION,
   name: 'sunion',
   id: 251,
   arity: -2,
@@ -18,4 +17,4 @@ export const sunion: CommandDefinition = {
   complexity: 'O(N) for N members in all sets',
   estimateElements: (sizes, args) => sizes.countCombined('union', args),
   execute: ({ keyspace }, args) => new SetReply([...unionOf(keyspace, args)]),
-};
+});

@@ -1,12 +1,11 @@
 /** SUNIONSTORE destination key [key ...] -> how many members are stored */
 import { MemberSet } from '../../collections/member-set.js';
 import { unionOf } from '../../collections/set-algebra.js';
-import type { CommandDefinition } from '../../command.js';
-import { ALL_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { defineCommand } from '../../command.js';
+import { ALL_KEYS } from '../../shapes.js';
 
-export const sunionstore: CommandDefinition = {
+export const sunionstore = defineCommand({
   ...ALL_KEYS,
-  ...WRITES_COLLECTION,
   name: 'sunionstore',
   id: 252,
   arity: -3,
@@ -22,4 +21,4 @@ export const sunionstore: CommandDefinition = {
     const members = [...unionOf(keyspace, args.slice(1))];
     return MemberSet.store(keyspace, args[0]!, members);
   },
-};
+});

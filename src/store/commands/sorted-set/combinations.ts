@@ -4,11 +4,11 @@ import { MemberSet } from '../../collections/member-set.js';
 import { parseScore } from '../../collections/scores.js';
 import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
 import { typeOfStored } from '../../collections/stored-value.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import type { KeyShape } from '../../command-keys.js';
 import type { KeySpace } from '../../key-space-contract.js';
 import { ErrorReply } from '../../reply.js';
-import { countedKeys, MOVING_KEYS, ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
+import { countedKeys, MOVING_KEYS, ONE_KEY } from '../../shapes.js';
 import { membersReply } from './zrange.js';
 
 const NO_WEIGHT = ErrorReply.of('WRONG_ARGUMENTS', 'weight value is not a float');
@@ -156,13 +156,12 @@ const COMPLEXITY = 'O(N log N) for N members of all sets';
 function returning(operation: Operation, purpose: 'members' | 'count', details: Details): CommandDefinition {
   const { name } = details;
   const weighed = operation === 'difference' ? '' : ' [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]';
-  return {
+  return defineCommand({
     ...MOVING_KEYS,
-    ...READS_COLLECTION,
     ...details,
     keysOf: countedKeys(1),
     arity: -3,
-    flags: ['readonly', 'movablekeys'],
+    flags: ['readonly'],
     category: 'sorted-set',
     syntax: purpose === 'count' ? 'numkeys key... [LIMIT limit]' : `numkeys key...${weighed} [WITHSCORES]`,
     complexity: COMPLEXITY,
@@ -180,7 +179,7 @@ function returning(operation: Operation, purpose: 'members' | 'count', details: 
       const members = combine(keyspace, operation, question);
       return purpose === 'count' ? members.length : membersReply(members, question.withScores);
     },
-  };
+  });
 }
 
 /** The destination key comes before the number of source keys. */
@@ -192,13 +191,12 @@ function storingKeys(args: readonly Buffer[]): KeyShape {
 function storing(operation: Operation, details: Details): CommandDefinition {
   const { name } = details;
   const weighed = operation === 'difference' ? '' : ' [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]';
-  return {
+  return defineCommand({
     ...ONE_KEY,
-    ...WRITES_COLLECTION,
     ...details,
     keysOf: storingKeys,
     arity: -4,
-    flags: ['write', 'denyoom', 'movablekeys'],
+    flags: ['write', 'denyoom'],
     category: 'sorted-set',
     syntax: `destination numkeys key...${weighed}`,
     complexity: COMPLEXITY,
@@ -216,7 +214,7 @@ function storing(operation: Operation, details: Details): CommandDefinition {
       if (question instanceof ErrorReply) return question;
       return SortedSet.store(keyspace, args[0]!, combine(keyspace, operation, question));
     },
-  };
+  });
 }
 
 export const zunion = returning('union', 'members', {

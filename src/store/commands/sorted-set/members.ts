@@ -3,9 +3,9 @@
 import { levelOf } from '../../../base/levels.js';
 import { isWord, SYNTAX_ERROR, wrongArgumentCount } from '../../arguments.js';
 import { SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition, ExecutionContext } from '../../command.js';
+import { type CommandDefinition, defineCommand, type ExecutionContext } from '../../command.js';
 import { DoubleReply, NULL_ARRAY, type Reply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 const READS: Pick<CommandDefinition, 'flags' | 'category'> = {
   flags: ['readonly', 'fast'],
@@ -17,9 +17,8 @@ function scoreReply(set: SortedSet | undefined, member: Buffer): Reply {
   return score === undefined ? null : new DoubleReply(score);
 }
 
-export const zrem: CommandDefinition = {
+export const zrem = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'zrem',
   id: 322,
   arity: -3,
@@ -36,11 +35,10 @@ export const zrem: CommandDefinition = {
     if (removed > 0) set?.save();
     return removed;
   },
-};
+});
 
-export const zcard: CommandDefinition = {
+export const zcard = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   ...READS,
   name: 'zcard',
   id: 323,
@@ -51,11 +49,10 @@ export const zcard: CommandDefinition = {
   syntax: 'key',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => SortedSet.find(keyspace, args[0]!)?.size ?? 0,
-};
+});
 
-export const zscore: CommandDefinition = {
+export const zscore = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   ...READS,
   name: 'zscore',
   id: 324,
@@ -65,11 +62,10 @@ export const zscore: CommandDefinition = {
   syntax: 'key member',
   complexity: 'O(1)',
   execute: ({ keyspace }, args) => scoreReply(SortedSet.find(keyspace, args[0]!), args[1]!),
-};
+});
 
-export const zmscore: CommandDefinition = {
+export const zmscore = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   ...READS,
   name: 'zmscore',
   id: 325,
@@ -82,7 +78,7 @@ export const zmscore: CommandDefinition = {
     const set = SortedSet.find(keyspace, args[0]!);
     return args.slice(1).map((member) => scoreReply(set, member));
   },
-};
+});
 
 function findRank(context: ExecutionContext, args: readonly Buffer[], command: CommandDefinition): Reply {
   if (args.length > (levelOf(context) >= 2 ? 3 : 2)) return wrongArgumentCount(command.name);
@@ -95,9 +91,8 @@ function findRank(context: ExecutionContext, args: readonly Buffer[], command: C
   return option === undefined ? rank : [rank, scoreReply(set, member)];
 }
 
-export const zrank: CommandDefinition = {
+export const zrank = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   ...READS,
   name: 'zrank',
   id: 326,
@@ -108,11 +103,10 @@ export const zrank: CommandDefinition = {
   syntax: 'key member [WITHSCORE]',
   complexity: 'O(log N) for N members',
   execute: (context, args) => findRank(context, args, zrank),
-};
+});
 
-export const zrevrank: CommandDefinition = {
+export const zrevrank = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   ...READS,
   name: 'zrevrank',
   id: 327,
@@ -123,4 +117,4 @@ export const zrevrank: CommandDefinition = {
   syntax: 'key member [WITHSCORE]',
   complexity: 'O(log N) for N members',
   execute: (context, args) => findRank(context, args, zrevrank),
-};
+});

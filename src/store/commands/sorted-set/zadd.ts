@@ -4,11 +4,11 @@ import { isWord, NOT_A_FLOAT, SYNTAX_ERROR } from '../../arguments.js';
 import { refusalOfNames } from '../../collections/collection.js';
 import { parseScore } from '../../collections/scores.js';
 import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import type { KeySpace } from '../../key-space-contract.js';
 import { noteEvents } from '../../noted-events.js';
 import { DoubleReply, ErrorReply, type Reply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
 const NX_AND_XX = ErrorReply.of('WRONG_ARGUMENTS', 'XX and NX options at the same time are not compatible');
 const GT_LT_AND_NX = ErrorReply.of(
@@ -103,9 +103,8 @@ const ADDS: Pick<CommandDefinition, 'flags' | 'category'> = {
   category: 'sorted-set',
 };
 
-export const zadd: CommandDefinition = {
+export const zadd = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   ...ADDS,
   name: 'zadd',
   id: 320,
@@ -121,11 +120,10 @@ export const zadd: CommandDefinition = {
     if (addition.options.has('INCR')) noteEvents(context, 'zincr');
     return add(context.keyspace, args[0]!, addition);
   },
-};
+});
 
-export const zincrby: CommandDefinition = {
+export const zincrby = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   ...ADDS,
   name: 'zincrby',
   id: 321,
@@ -141,4 +139,4 @@ export const zincrby: CommandDefinition = {
     if (addition instanceof ErrorReply) return addition;
     return add(keyspace, args[0]!, { ...addition, options: new Set(['INCR']) });
   },
-};
+});

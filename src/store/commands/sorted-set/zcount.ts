@@ -1,9 +1,9 @@
 /** ZCOUNT and ZLEXCOUNT, and the commands that remove a range: ZREMRANGEBYRANK, ZREMRANGEBYSCORE, ZREMRANGEBYLEX */
 import { FIRST_LEVEL } from '../../../base/levels.js';
 import { SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { estimateSpan, parseSpan, type RangeKind } from './spans.js';
 
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'since' | 'summary'>;
@@ -16,9 +16,8 @@ function checkOf(kind: RangeKind): (args: readonly Buffer[]) => ErrorReply | und
 }
 
 function counting(kind: RangeKind, details: Details): CommandDefinition {
-  return {
+  return defineCommand({
     ...ONE_KEY,
-    ...READS_COLLECTION,
     ...details,
     arity: 4,
     flags: ['readonly', 'fast'],
@@ -33,7 +32,7 @@ function counting(kind: RangeKind, details: Details): CommandDefinition {
       const { first, end } = set === undefined ? { first: 0, end: 0 } : spanIn(set);
       return Math.max(0, end - first);
     },
-  };
+  });
 }
 
 export const zcount = counting('score', {
@@ -51,9 +50,8 @@ export const zlexcount = counting('member', {
 });
 
 function removing(kind: RangeKind, details: Details): CommandDefinition {
-  return {
+  return defineCommand({
     ...ONE_KEY,
-    ...WRITES_COLLECTION,
     ...details,
     arity: 4,
     flags: ['write'],
@@ -76,7 +74,7 @@ function removing(kind: RangeKind, details: Details): CommandDefinition {
       if (removedCount > 0) set?.save();
       return removedCount;
     },
-  };
+  });
 }
 
 export const zremrangebyrank = removing('rank', {

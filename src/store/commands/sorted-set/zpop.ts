@@ -3,10 +3,10 @@
 import { FIRST_LEVEL } from '../../../base/levels.js';
 import { clampToSafe, isWord, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import { noteEvents } from '../../noted-events.js';
 import { DoubleReply, ErrorReply, NULL_ARRAY } from '../../reply.js';
-import { countedKeys, MOVING_KEYS, ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { countedKeys, MOVING_KEYS, ONE_KEY } from '../../shapes.js';
 import { membersReply } from './zrange.js';
 
 const OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'value is out of range, must be positive');
@@ -31,9 +31,8 @@ function popping(
   isReverse: boolean,
   details: Pick<CommandDefinition, 'name' | 'id' | 'summary'>,
 ): CommandDefinition {
-  return {
+  return defineCommand({
     ...ONE_KEY,
-    ...WRITES_COLLECTION,
     ...details,
     arity: -2,
     flags: ['write', 'fast'],
@@ -53,7 +52,7 @@ function popping(
       if (count !== undefined) return membersReply(members, true);
       return members.flatMap(({ member, score }) => [member, new DoubleReply(score)]);
     },
-  };
+  });
 }
 
 export const zpopmin = popping(false, {
@@ -89,14 +88,13 @@ function parse(args: readonly Buffer[]): Wanted | ErrorReply {
   return others.length > 0 ? SYNTAX_ERROR : { ...wanted, count: clampToSafe(count) };
 }
 
-export const zmpop: CommandDefinition = {
+export const zmpop = defineCommand({
   ...MOVING_KEYS,
-  ...WRITES_COLLECTION,
   keysOf: countedKeys(1),
   name: 'zmpop',
   id: 342,
   arity: -4,
-  flags: ['write', 'movablekeys'],
+  flags: ['write'],
   category: 'sorted-set',
   since: '7.0.0',
   summary: 'Removes members of the first sorted set that has any, and returns them with its key.',
@@ -125,4 +123,4 @@ export const zmpop: CommandDefinition = {
     }
     return NULL_ARRAY;
   },
-};
+});

@@ -3,9 +3,9 @@
 import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import type { CollectionSizes } from '../../collections/collection-sizes.js';
 import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import { DoubleReply, ErrorReply, PairsReply, type Reply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION, TWO_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY, TWO_KEYS } from '../../shapes.js';
 import { estimateSpan, parseSpan, type RangeKind, type SpanFinder } from './spans.js';
 
 const LIMIT_BY_RANK = ErrorReply.of(
@@ -100,9 +100,8 @@ export function membersReply(members: readonly ScoredMember[], withScores: boole
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'since' | 'summary' | 'syntax'>;
 
 function ranging(form: Form, details: Details): CommandDefinition {
-  return {
+  return defineCommand({
     ...ONE_KEY,
-    ...READS_COLLECTION,
     ...details,
     arity: -4,
     flags: ['readonly'],
@@ -118,7 +117,7 @@ function ranging(form: Form, details: Details): CommandDefinition {
       if (question instanceof ErrorReply) return question;
       return membersReply(membersOf(SortedSet.find(keyspace, args[0]!), question), question.withScores);
     },
-  };
+  });
 }
 
 export const zrange = ranging(
@@ -189,9 +188,8 @@ export const zrevrangebylex = ranging(
 
 const STORES: Form = { stores: true };
 
-export const zrangestore: CommandDefinition = {
+export const zrangestore = defineCommand({
   ...TWO_KEYS,
-  ...WRITES_COLLECTION,
   name: 'zrangestore',
   id: 331,
   arity: -5,
@@ -212,4 +210,4 @@ export const zrangestore: CommandDefinition = {
     if (question instanceof ErrorReply) return question;
     return SortedSet.store(keyspace, args[0]!, membersOf(SortedSet.find(keyspace, args[1]!), question));
   },
-};
+});

@@ -4,14 +4,13 @@ import { checkCursor, NO_MEMBERS, parseMemberScan, scanMembers } from '../../col
 import { Dice, parsePickCount, pickMembers } from '../../collections/picks.js';
 import { scoreText } from '../../collections/scores.js';
 import { SortedSet } from '../../collections/sorted-set.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { membersReply } from './zrange.js';
 
-export const zscan: CommandDefinition = {
+export const zscan = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'zscan',
   id: 344,
   arity: -3,
@@ -31,7 +30,7 @@ export const zscan: CommandDefinition = {
     const found = members.flatMap((member) => [member, Buffer.from(scoreText(set.scoreOf(member)!))]);
     return [Buffer.from(String(next)), found];
   },
-};
+});
 
 function check(args: readonly Buffer[]): ErrorReply | undefined {
   if (args.length === 1) return undefined;
@@ -40,9 +39,8 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   return args.length > 3 || (args.length === 3 && !isWord(args[2]!, 'WITHSCORES')) ? SYNTAX_ERROR : undefined;
 }
 
-export const zrandmember: CommandDefinition = {
+export const zrandmember = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'zrandmember',
   id: 343,
   arity: -2,
@@ -63,4 +61,4 @@ export const zrandmember: CommandDefinition = {
     const members = picked.map((member) => ({ member, score: set!.scoreOf(member)! }));
     return membersReply(members, args.length > 2);
   },
-};
+});

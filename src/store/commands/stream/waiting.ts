@@ -2,10 +2,10 @@
 import { typeOfStored } from '../../collections/stored-value.js';
 import { Stream } from '../../collections/stream.js';
 import { idText, MAX_ID, type StreamId } from '../../collections/stream-id.js';
-import type { CommandDefinition, Demand, Waiting } from '../../command.js';
+import { type CommandDefinition, type Demand, defineCommand, type Waiting } from '../../command.js';
 import type { KeySpace } from '../../key-space-contract.js';
 import { ErrorReply } from '../../reply.js';
-import { MOVING_KEYS, READS_COLLECTION } from '../../shapes.js';
+import { MOVING_KEYS } from '../../shapes.js';
 import { keysOfRead, parseReadRequest, type ReadRequest } from './read-request.js';
 
 const STREAM_GONE = new ErrorReply('WRONG_ARGUMENTS', 'UNBLOCKED the stream key no longer exists');
@@ -15,17 +15,15 @@ const GROUP_GONE = new ErrorReply(
 );
 
 /** Replies with the arguments of an XREAD in which each `$` is replaced by the last id of its stream, so that it stays the same while the client waits. */
-export const quoinStreamEnds: CommandDefinition = {
+export const quoinStreamEnds = defineCommand({
   ...MOVING_KEYS,
-  ...READS_COLLECTION,
   keysOf: keysOfRead,
   name: 'quoin.stream-ends',
   id: 438,
   arity: -4,
-  flags: ['readonly', 'movablekeys'],
+  flags: ['readonly'],
   category: 'stream',
   summary: 'Replaces $ in the arguments of XREAD.',
-  internal: true,
   execute({ keyspace }, args) {
     const request = parseReadRequest(args, false);
     if (request instanceof ErrorReply) return request;
@@ -34,7 +32,7 @@ export const quoinStreamEnds: CommandDefinition = {
     );
     return [...args.slice(0, request.idsAt), ...ids];
   },
-};
+});
 
 /** Returns the arguments of the same command for only the nth stream. */
 function argumentsFor({ keys, idsAt }: ReadRequest, args: readonly Buffer[], n: number): Buffer[] {

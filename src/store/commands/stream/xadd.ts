@@ -16,9 +16,9 @@ import {
   type StreamId,
   streamId,
 } from '../../collections/stream-id.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { STREAM_CHANGE } from './events.js';
 import { errorIn, invalid } from './replies.js';
 import { checkOptions, parseOptions, type TrimOptions, trim, withLimits } from './trimming.js';
@@ -71,9 +71,8 @@ function nextId(lastId: StreamId, wanted: WantedId, nowMs: number): StreamId | E
   return 'ms' in wanted && msOf(id) !== ms ? LOW_ID : id;
 }
 
-export const xadd: CommandDefinition = {
+export const xadd: CommandDefinition = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'xadd',
   id: 380,
   arity: -5,
@@ -104,16 +103,15 @@ export const xadd: CommandDefinition = {
     stream.save();
     return idText(id);
   },
-};
+});
 
 function parseTrim(args: readonly Buffer[], isFromLog: boolean): TrimOptions | ErrorReply {
   const options = parseOptions(args, false, isFromLog);
   return options instanceof ErrorReply ? options : (checkOptions(options, false) ?? options);
 }
 
-export const xtrim: CommandDefinition = {
+export const xtrim = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'xtrim',
   id: 381,
   arity: -4,
@@ -134,4 +132,4 @@ export const xtrim: CommandDefinition = {
     if (count > 0) stream.save();
     return count;
   },
-};
+});

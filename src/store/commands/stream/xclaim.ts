@@ -20,9 +20,9 @@ import {
   parseStart,
   type StreamId,
 } from '../../collections/stream-id.js';
-import type { CommandDefinition, ExecutionContext } from '../../command.js';
+import { type CommandDefinition, defineCommand, type ExecutionContext } from '../../command.js';
 import { ErrorReply, type Reply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { seeConsumer } from './consumers.js';
 import { estimatePending } from './estimates.js';
 import { errorIn, invalid, noKeyOrGroup } from './replies.js';
@@ -141,9 +141,8 @@ function parseClaim(args: readonly Buffer[]): Claim | ErrorReply {
   return claim;
 }
 
-export const xclaim: CommandDefinition = {
+export const xclaim: CommandDefinition = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'xclaim',
   id: 391,
   arity: -6,
@@ -183,7 +182,7 @@ export const xclaim: CommandDefinition = {
     }
     return claims.replies;
   },
-};
+});
 
 interface Search extends Terms {
   readonly start: StreamId;
@@ -207,9 +206,8 @@ function parseSearch(args: readonly Buffer[]): Search | ErrorReply {
   return search;
 }
 
-export const xautoclaim: CommandDefinition = {
+export const xautoclaim = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'xautoclaim',
   id: 392,
   arity: -6,
@@ -246,4 +244,4 @@ export const xautoclaim: CommandDefinition = {
     }
     return [idText(next?.id ?? 0n), claims.replies, lost];
   },
-};
+});

@@ -1,13 +1,12 @@
 /** XDEL key id [id ...] */
 import { Stream } from '../../collections/stream.js';
 import { parseIds } from '../../collections/stream-id.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 
-export const xdel: CommandDefinition = {
+export const xdel = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'xdel',
   id: 385,
   arity: -3,
@@ -26,4 +25,4 @@ export const xdel: CommandDefinition = {
     if (count > 0) stream.save();
     return count;
   },
-};
+});

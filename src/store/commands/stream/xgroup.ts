@@ -5,10 +5,9 @@ import { refusalOfNames } from '../../collections/collection.js';
 import { Stream } from '../../collections/stream.js';
 import { type StreamGroup, UNKNOWN } from '../../collections/stream-group.js';
 import { INVALID_ID, isSign, parseId, parseIdOrSign } from '../../collections/stream-id.js';
-import type { CommandDefinition, ExecutionContext } from '../../command.js';
+import { defineCommand, type ExecutionContext } from '../../command.js';
 import type { KeySpace } from '../../key-space-contract.js';
 import { ErrorReply, OK, type Reply } from '../../reply.js';
-import { WRITES_COLLECTION } from '../../shapes.js';
 import { estimatePending } from './estimates.js';
 import { STREAM_CHANGE } from './events.js';
 import { invalid, noGroup } from './replies.js';
@@ -150,9 +149,8 @@ const container = withSubcommands('xgroup', [
   },
 ]);
 
-export const xgroup: CommandDefinition = {
+export const xgroup = defineCommand({
   ...container,
-  ...WRITES_COLLECTION,
   id: 388,
   flags: ['write', 'denyoom'],
   category: 'stream',
@@ -166,4 +164,4 @@ export const xgroup: CommandDefinition = {
     args.length === 4 && isWord(args[0]!, 'DELCONSUMER')
       ? estimatePending(sizes, args[1]!, args[2]!, args[3])
       : 0,
-};
+});

@@ -16,9 +16,8 @@ import {
 import { Stream } from '../../collections/stream.js';
 import { type StreamGroup, UNKNOWN } from '../../collections/stream-group.js';
 import { idText, MAX_ID } from '../../collections/stream-id.js';
-import type { CommandDefinition, ExecutionContext } from '../../command.js';
+import { type CommandDefinition, defineCommand, type ExecutionContext } from '../../command.js';
 import { isArrayReply, MapReply, type Reply } from '../../reply.js';
-import { READS_COLLECTION } from '../../shapes.js';
 import { Progress } from './progress.js';
 import { entryReply, noGroup } from './replies.js';
 import { withSubcommands, wrongOptions } from './subcommands.js';
@@ -152,7 +151,7 @@ function withTimesBehind(reply: Reply, aheadMs: number, name = ''): Reply {
   );
 }
 
-export const xinfo: CommandDefinition = {
+export const xinfo: CommandDefinition = defineCommand({
   ...withSubcommands('xinfo', [
     {
       name: 'consumers',
@@ -176,7 +175,6 @@ export const xinfo: CommandDefinition = {
       execute: describeStream,
     },
   ]),
-  ...READS_COLLECTION,
   id: 393,
   flags: ['readonly'],
   category: 'stream',
@@ -198,4 +196,4 @@ export const xinfo: CommandDefinition = {
     args,
     restore: (reply) => withTimesBehind(reply, aheadMs),
   }),
-};
+});

@@ -19,15 +19,14 @@ import {
   parseStart,
   type StreamId,
 } from '../../collections/stream-id.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { estimatePending } from './estimates.js';
 import { errorIn, noKeyOrGroup } from './replies.js';
 
-export const xack: CommandDefinition = {
+export const xack = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'xack',
   id: 389,
   arity: -4,
@@ -43,7 +42,7 @@ export const xack: CommandDefinition = {
     const ids = parseIds(args.slice(2));
     return ids instanceof ErrorReply ? ids : ids.filter((id) => group.acknowledge(id)).length;
   },
-};
+});
 
 interface Query {
   readonly minIdleMs: number;
@@ -105,9 +104,8 @@ function listOf(
     ]);
 }
 
-export const xpending: CommandDefinition = {
+export const xpending = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'xpending',
   id: 390,
   arity: -3,
@@ -132,4 +130,4 @@ export const xpending: CommandDefinition = {
     if (group === undefined) return noKeyOrGroup(args[0]!, args[1]!);
     return query === undefined ? summaryOf(group) : listOf(group, query, nowMs);
   },
-};
+});

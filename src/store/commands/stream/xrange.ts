@@ -3,15 +3,14 @@
 import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { Stream } from '../../collections/stream.js';
 import { parseEnd, parseStart, type StreamId } from '../../collections/stream-id.js';
-import type { CommandDefinition } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
 import { ErrorReply, NULL_ARRAY } from '../../reply.js';
-import { ONE_KEY, READS_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { estimateRange } from './estimates.js';
 import { entryReply, errorIn } from './replies.js';
 
-export const xlen: CommandDefinition = {
+export const xlen = defineCommand({
   ...ONE_KEY,
-  ...READS_COLLECTION,
   name: 'xlen',
   id: 382,
   arity: 2,
@@ -23,7 +22,7 @@ export const xlen: CommandDefinition = {
   complexity: 'O(1)',
   keyAccess: ['none'],
   execute: ({ keyspace }, args) => Stream.find(keyspace, args[0]!)?.length ?? 0,
-};
+});
 
 interface Range {
   readonly start: StreamId;
@@ -50,9 +49,8 @@ function ranging(
   isReverse: boolean,
   details: Pick<CommandDefinition, 'name' | 'id' | 'summary'>,
 ): CommandDefinition {
-  return {
+  return defineCommand({
     ...ONE_KEY,
-    ...READS_COLLECTION,
     ...details,
     arity: -4,
     flags: ['readonly'],
@@ -75,7 +73,7 @@ function ranging(
       if (range.count === 0) return NULL_ARRAY;
       return stream.range(range.start, range.end, range.count, isReverse).map(entryReply);
     },
-  };
+  });
 }
 
 export const xrange = ranging(false, {

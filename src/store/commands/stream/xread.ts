@@ -2,22 +2,21 @@
 
 import { Stream } from '../../collections/stream.js';
 import { MAX_ID } from '../../collections/stream-id.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../reply.js';
-import { MOVING_KEYS, READS_COLLECTION } from '../../shapes.js';
+import { MOVING_KEYS } from '../../shapes.js';
 import { estimateRead } from './estimates.js';
 import { keysOfRead, parseReadRequest } from './read-request.js';
 import { entryReply, errorIn } from './replies.js';
 import { waitingOfRead } from './waiting.js';
 
-export const xread: CommandDefinition = {
+export const xread = defineCommand({
   ...MOVING_KEYS,
-  ...READS_COLLECTION,
   keysOf: keysOfRead,
   name: 'xread',
   id: 386,
   arity: -4,
-  flags: ['readonly', 'blocking', 'movablekeys'],
+  flags: ['readonly', 'blocking'],
   category: 'stream',
   since: '5.0.0',
   summary: 'Returns the entries of streams that come after the given ids.',
@@ -39,4 +38,4 @@ export const xread: CommandDefinition = {
     }
     return found.length === 0 ? NULL_ARRAY : new NestedMapReply(found);
   },
-};
+});

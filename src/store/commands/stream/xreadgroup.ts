@@ -10,9 +10,9 @@ import { refusalOfNames } from '../../collections/collection.js';
 import { Stream } from '../../collections/stream.js';
 import type { StreamGroup } from '../../collections/stream-group.js';
 import { idText, MAX_ID, type StreamId } from '../../collections/stream-id.js';
-import type { CommandDefinition, ExecutionContext } from '../../command.js';
+import { defineCommand, type ExecutionContext } from '../../command.js';
 import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../reply.js';
-import { MOVING_KEYS, WRITES_COLLECTION } from '../../shapes.js';
+import { MOVING_KEYS } from '../../shapes.js';
 import { seeConsumer } from './consumers.js';
 import { estimateRead } from './estimates.js';
 import { Progress } from './progress.js';
@@ -58,14 +58,13 @@ function deliverAgain(
   });
 }
 
-export const xreadgroup: CommandDefinition = {
+export const xreadgroup = defineCommand({
   ...MOVING_KEYS,
-  ...WRITES_COLLECTION,
   keysOf: keysOfRead,
   name: 'xreadgroup',
   id: 387,
   arity: -7,
-  flags: ['write', 'blocking', 'movablekeys'],
+  flags: ['write', 'blocking'],
   category: 'stream',
   since: '5.0.0',
   summary: 'Delivers new or pending entries of streams to a consumer of a group.',
@@ -103,23 +102,21 @@ export const xreadgroup: CommandDefinition = {
     }
     return found.length === 0 ? NULL_ARRAY : new NestedMapReply(found);
   },
-};
+});
 
 /**
  * XREADGROUP of one stream for a consumer that was blocked. Redis gives such a consumer different errors if the stream or the
  * group is gone.
  */
-export const quoinWokenRead: CommandDefinition = {
+export const quoinWokenRead = defineCommand({
   ...MOVING_KEYS,
-  ...WRITES_COLLECTION,
   keysOf: keysOfRead,
   name: 'quoin.woken-read',
   id: 439,
   arity: xreadgroup.arity,
-  flags: ['write', 'movablekeys'],
+  flags: ['write'],
   category: 'stream',
   summary: 'Delivers new entries of a stream to a consumer that has waited.',
-  internal: true,
   estimateElements: (sizes, args) => estimateRead(sizes, parseReadRequest(args, true)),
   execute(context, args) {
     const request = parseReadRequest(args, true);
@@ -130,4 +127,4 @@ export const quoinWokenRead: CommandDefinition = {
     const { control, bucketId = 0 } = context;
     return control?.execute(bucketId, xreadgroup.id, args) ?? xreadgroup.execute(context, args);
   },
-};
+});

@@ -2,9 +2,9 @@
 import { isWord, NO_SUCH_KEY, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { Stream } from '../../collections/stream.js';
 import { INVALID_ID, parseId, type StreamId } from '../../collections/stream-id.js';
-import type { CommandDefinition } from '../../command.js';
+import { defineCommand } from '../../command.js';
 import { ErrorReply, OK } from '../../reply.js';
-import { ONE_KEY, WRITES_COLLECTION } from '../../shapes.js';
+import { ONE_KEY } from '../../shapes.js';
 import { errorIn, invalid } from './replies.js';
 
 const NEGATIVE_ADDED = invalid('entries_added must be positive');
@@ -42,9 +42,8 @@ function parse(args: readonly Buffer[]): Wanted | ErrorReply {
   return wanted;
 }
 
-export const xsetid: CommandDefinition = {
+export const xsetid = defineCommand({
   ...ONE_KEY,
-  ...WRITES_COLLECTION,
   name: 'xsetid',
   id: 394,
   arity: -3,
@@ -69,4 +68,4 @@ export const xsetid: CommandDefinition = {
     stream.save();
     return OK;
   },
-};
+});
