@@ -2,8 +2,7 @@
  * Operations on one key. `build…` checks the size limits and returns the store command, for callers that batch or pipeline it.
  * `getKeyEntry`, `putKeyEntry` and `deleteKeyEntry` also run the command and decode its reply. All throw `QuoinError`.
  */
-import { persist } from '../../store/commands/persist.js';
-import { pexpire } from '../../store/commands/pexpire.js';
+import { persist, pexpire } from '../../store/commands/expire.js';
 import { encodeDeleteArguments, quoinDelete } from '../../store/commands/quoin-delete.js';
 import { quoinGet } from '../../store/commands/quoin-get.js';
 import { encodePutArguments, quoinPut } from '../../store/commands/quoin-put.js';

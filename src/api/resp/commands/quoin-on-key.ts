@@ -8,9 +8,9 @@
  */
 import type { CommandDefinition } from '../../../store/command.js';
 import { exists } from '../../../store/commands/exists.js';
+import { pexpire } from '../../../store/commands/expire.js';
 import { getdel } from '../../../store/commands/getdel.js';
 import { incrby } from '../../../store/commands/incrby.js';
-import { pexpire } from '../../../store/commands/pexpire.js';
 import { quoinExec } from '../../../store/commands/quoin-exec.js';
 import { ErrorReply } from '../../../store/reply.js';
 import { encodeExpiringIncrement, unwrapSum } from '../../operations/counters.js';

@@ -1,8 +1,10 @@
-/** HTTL key FIELDS count field [field ...] */
+/** The commands that read the expiry of hash fields. */
 import { fieldTimeCommand, toSeconds } from '../../collections/field-expiry.js';
-import { defineCommand } from '../../command.js';
+import { type CommandDefinition, defineCommand } from '../../command.js';
+import { isArrayReply, type Reply } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
 
+/** HTTL key FIELDS count field [field ...] */
 export const httl = defineCommand({
   ...ONE_KEY,
   ...fieldTimeCommand((at, nowMs) => toSeconds(at - nowMs)),
@@ -15,4 +17,70 @@ export const httl = defineCommand({
   summary: 'Returns the time to live of fields in seconds.',
   syntax: 'key FIELDS numfields field...',
   complexity: 'O(N) for N fields',
+});
+
+/** HPTTL key FIELDS count field [field ...] */
+export const hpttl = defineCommand({
+  ...ONE_KEY,
+  ...fieldTimeCommand((at, nowMs) => at - nowMs),
+  name: 'hpttl',
+  id: 221,
+  arity: -5,
+  flags: ['readonly', 'fast'],
+  category: 'hash',
+  since: '7.4.0',
+  summary: 'Returns the time to live of fields in milliseconds.',
+  syntax: 'key FIELDS numfields field...',
+  complexity: 'O(N) for N fields',
+});
+
+/** HEXPIRETIME key FIELDS count field [field ...] */
+export const hexpiretime = defineCommand({
+  ...ONE_KEY,
+  ...fieldTimeCommand((at) => toSeconds(at)),
+  name: 'hexpiretime',
+  id: 222,
+  arity: -5,
+  flags: ['readonly', 'fast'],
+  category: 'hash',
+  since: '7.4.0',
+  summary: 'Returns the second at which fields expire.',
+  syntax: 'key FIELDS numfields field...',
+  complexity: 'O(N) for N fields',
+  onOtherClock(args, aheadMs) {
+    return {
+      definition: hpexpiretime,
+      args,
+      restore(reply) {
+        const times = timesOnOtherClock(reply, aheadMs);
+        return isArrayReply(times)
+          ? times.map((at) => (typeof at === 'number' && at >= 0 ? toSeconds(at) : at))
+          : times;
+      },
+    };
+  },
+});
+
+/** Converts the expiry times in a reply back from a clock that is `aheadMs` ahead. */
+function timesOnOtherClock(reply: Reply, aheadMs: number): Reply {
+  if (!isArrayReply(reply)) return reply;
+  return reply.map((at) => (typeof at === 'number' && at >= 0 ? at - aheadMs : at));
+}
+
+/** HPEXPIRETIME key FIELDS count field [field ...] */
+export const hpexpiretime: CommandDefinition = defineCommand({
+  ...ONE_KEY,
+  ...fieldTimeCommand((at) => at),
+  name: 'hpexpiretime',
+  id: 223,
+  arity: -5,
+  flags: ['readonly', 'fast'],
+  category: 'hash',
+  since: '7.4.0',
+  summary: 'Returns the millisecond at which fields expire.',
+  syntax: 'key FIELDS numfields field...',
+  complexity: 'O(N) for N fields',
+  onOtherClock(args, aheadMs) {
+    return { definition: hpexpiretime, args, restore: (reply) => timesOnOtherClock(reply, aheadMs) };
+  },
 });
