@@ -51,5 +51,5 @@ export type {
 export type { HandleOptions, NearCacheOptions } from './client/near-cache/options.js';
 export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
 export { EmbeddedNode } from './embed/embedded-node.js';
-export type { NodeAddresses } from './embed/protocol.js';
+export type { NodeAddresses } from './embed/serve.js';
 export { type StartNodeOptions, startNode } from './embed/start.js';

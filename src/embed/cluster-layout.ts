@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { QuoinError } from '../base/errors.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
-import type { NodeAddresses } from './protocol.js';
+import type { NodeAddresses } from './serve.js';
 
 export interface ClusterLayout {
   readonly name: string;

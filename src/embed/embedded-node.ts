@@ -41,7 +41,8 @@ import {
   isWrite,
   readAnswers,
 } from './packet.js';
-import type { Failure, FromWorker, NodeAddresses, NodeRequest, ToWorker, WorkerStart } from './protocol.js';
+import type { Failure, FromWorker, NodeRequest, ToWorker, WorkerStart } from './protocol.js';
+import type { NodeAddresses } from './serve.js';
 import { startWorker } from './start-worker.js';
 import type { TemporaryDirectory } from './temporary-directory.js';
 import { type Caller, WorkerTransport } from './worker-transport.js';

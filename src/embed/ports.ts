@@ -4,7 +4,7 @@
  */
 import { createServer } from 'node:net';
 import { QuoinError } from '../base/errors.js';
-import type { NodeAddresses } from './protocol.js';
+import type { NodeAddresses } from './serve.js';
 
 /** Below the range from which systems choose ports for outgoing connections, so that the ports are still free after a restart. */
 const LOWEST_PORT = 10_000;

@@ -6,6 +6,7 @@ import type { ErrorCode } from '../base/errors.js';
 import type { LogFields } from '../base/logger.js';
 import type { LogLevel, NodeConfiguration } from '../server/configuration/types.js';
 import type { Packet } from './packet.js';
+import type { NodeAddresses } from './serve.js';
 
 /** The settings with which the node's thread starts. */
 export interface WorkerStart {
@@ -52,10 +53,3 @@ export type FromWorker =
   | { readonly kind: 'stopped' };
 
 export type LogMethod = Exclude<LogLevel, 'silent'>;
-
-/** `host:port` of each of a node's servers. */
-export interface NodeAddresses {
-  readonly resp: string;
-  readonly http: string;
-  readonly grpc: string;
-}

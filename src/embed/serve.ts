@@ -31,7 +31,13 @@ import type { NodeDependencies } from '../server/life.js';
 import type { Node } from '../server/node.js';
 import { ClientTraffic } from '../server/traffic/client-traffic.js';
 import { checkDoorAddresses } from './listen-addresses.js';
-import type { NodeAddresses } from './protocol.js';
+
+/** `host:port` of each of a node's servers. */
+export interface NodeAddresses {
+  readonly resp: string;
+  readonly http: string;
+  readonly grpc: string;
+}
 
 /** First and longest wait between two attempts to start on a full disk. */
 const FIRST_WAIT_MS = 500;

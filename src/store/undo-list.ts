@@ -8,7 +8,7 @@
  */
 
 import type { EngineRecord } from '../engine/record.js';
-import type { Change } from './feed/change-history.js';
+import type { Change } from './change.js';
 
 /** Called with the bytes of each string, which the script pays for. */
 export type Spend = (bytes: number) => void;

@@ -8,8 +8,8 @@ import type { FeedAnswer, FeedQuestion } from '../../src/server/watches/feed-cod
 import type { FollowedGroups } from '../../src/server/watches/feed-follower.js';
 import { PositionTexts } from '../../src/server/watches/position.js';
 import { WatchedBucket } from '../../src/server/watches/watched-bucket.js';
+import type { Change } from '../../src/store/change.js';
 import { ChangeFeed } from '../../src/store/feed/change-feed.js';
-import type { Change } from '../../src/store/feed/change-history.js';
 
 const GROUP = 1;
 const TICK_MS = 5;

@@ -51,8 +51,8 @@ import type {
 } from '../../src/server/types.js';
 import { checkWatchable } from '../../src/server/watches/index.js';
 import type { Watch } from '../../src/server/watches/watch.js';
+import type { Change, ChangeType } from '../../src/store/change.js';
 import type { ExecutionContext, GroupControl } from '../../src/store/command.js';
-import type { Change, ChangeType } from '../../src/store/feed/change-history.js';
 import type { KeySpace, KeyVisitor } from '../../src/store/key-space-contract.js';
 import { refusalOf } from '../../src/store/quorum/commands.js';
 import { commandById } from '../../src/store/registry.js';

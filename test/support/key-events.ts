@@ -1,6 +1,7 @@
 /** Collects the keyspace events of a state machine under test, as a subscriber of its bucket 0 gets them. */
 import { eventsOf } from '../../src/server/channels/key-events.js';
-import { type Change, keepLastPerKey } from '../../src/store/feed/change-history.js';
+import type { Change } from '../../src/store/change.js';
+import { keepLastPerKey } from '../../src/store/feed/change-history.js';
 import type { TestMachine } from './test-machine.js';
 
 /** The result returns the events since its last call, each as `event key`. Call it after each command. */

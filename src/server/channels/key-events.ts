@@ -1,7 +1,7 @@
 /** Keyspace events: the names that Redis gives to changes of keys, and the classes by which `notify-keyspace-events` chooses them. */
 
+import type { Change } from '../../store/change.js';
 import { STREAM_EVENTS } from '../../store/commands/stream/events.js';
-import type { Change } from '../../store/feed/change-history.js';
 import { findNotedEvents } from '../../store/noted-events.js';
 import { commandById } from '../../store/registry.js';
 

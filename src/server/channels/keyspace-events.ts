@@ -12,7 +12,7 @@ import type { KnownMap } from '../../cluster/known-map.js';
 import { keepsLogsFor } from '../../cluster/logs.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import type { Clock, Timer } from '../../env/env.js';
-import type { Change } from '../../store/feed/change-history.js';
+import type { Change } from '../../store/change.js';
 import { replicationOf } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { Watches } from '../watches/index.js';

@@ -11,9 +11,9 @@ import {
   record,
   varint,
 } from '../../base/codec.js';
+import type { Change } from '../../store/change.js';
 import { adoption, change, listOmitted, markOmitted } from '../../store/feed/change-codec.js';
 import type { LogPosition } from '../../store/feed/change-feed.js';
-import type { Change } from '../../store/feed/change-history.js';
 import type { PresentRecords } from '../../store/feed/present-records.js';
 import type { Adoption } from '../../store/feed/types.js';
 

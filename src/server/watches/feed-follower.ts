@@ -14,8 +14,9 @@
  */
 import { TOKEN_END } from '../../base/slots.js';
 import type { NodeId } from '../../protocol/log-core.js';
+import type { Change } from '../../store/change.js';
 import type { LogPosition } from '../../store/feed/change-feed.js';
-import { type Change, keepLastPerKey } from '../../store/feed/change-history.js';
+import { keepLastPerKey } from '../../store/feed/change-history.js';
 import type { Adoption } from '../../store/feed/types.js';
 import type { FeedAnswer, FeedQuestion } from './feed-codec.js';
 import { versionIn, type WatchPosition } from './position.js';

@@ -9,7 +9,8 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { TOKEN_END } from '../../base/slots.js';
-import { type Change, sizeOfChange } from '../../store/feed/change-history.js';
+import type { Change } from '../../store/change.js';
+import { sizeOfChange } from '../../store/feed/change-history.js';
 import { FeedFollower, type FeedReader, type FollowedGroups } from './feed-follower.js';
 import {
   areInSameTerms,

@@ -6,7 +6,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { TOKEN_END } from '../../base/slots.js';
 import type { Clock } from '../../env/env.js';
-import type { Change } from '../../store/feed/change-history.js';
+import type { Change } from '../../store/change.js';
 import { FeedFollower, type FeedReader, type FollowedGroups } from './feed-follower.js';
 import {
   areInSameTerms,

@@ -1,6 +1,7 @@
 /** Encodes changes for messages between nodes and for histories on disk. */
 import { buffer, type Codec, oneOf, record, varint } from '../../base/codec.js';
-import { CHANGE_TYPES, type Change, omitValue } from './change-history.js';
+import { CHANGE_TYPES, type Change } from '../change.js';
+import { omitValue } from './change-history.js';
 import type { Adoption } from './types.js';
 
 /** Copies the bytes when decoding, because a change may wait for a watcher longer than its message is kept. */

@@ -9,26 +9,7 @@
  * - versions ascend. All changes of one command or transaction have the same version, and are dropped together.
  */
 import { LIMITS } from '../../base/limits.js';
-
-export const CHANGE_TYPES = ['put', 'delete', 'expire', 'evict'] as const;
-
-export type ChangeType = (typeof CHANGE_TYPES)[number];
-
-/** What a command has done to one key. */
-export interface Change {
-  readonly type: ChangeType;
-  readonly token: number;
-  readonly key: Buffer;
-  /** Empty unless the type is `put`. */
-  readonly value: Buffer;
-  readonly version: number;
-  /** By the clock of the log; 0: the key does not expire, or is gone. */
-  readonly expiresAtMs: number;
-  /** The command that made the change; 0 if unknown, because the change is part of a snapshot of the current state. */
-  readonly commandId: number;
-  /** The value of this put was too large to keep, and `value` is empty. */
-  readonly isValueOmitted?: boolean;
-}
+import type { Change } from '../change.js';
 
 export interface HistoryPart {
   readonly changes: readonly Change[];

@@ -1,7 +1,7 @@
 /** Prepares changes with large values for a reader: omitted values are looked up again, and the size of the reply is bounded. */
 import { LIMITS } from '../../base/limits.js';
+import type { Change } from '../change.js';
 import {
-  type Change,
   type HistoryPart,
   hasLargeValue,
   keepLastPerKey,

@@ -4,9 +4,10 @@
  */
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../base/slots.js';
 import { RecordDamaged } from '../../engine/damage.js';
+import type { Change } from '../change.js';
 import type { BucketKeySpace } from '../key-space.js';
 import { shownUnder } from '../pieces/pieced-string.js';
-import { type Change, sizeOfChange } from './change-history.js';
+import { sizeOfChange } from './change-history.js';
 
 export interface PresentRecords {
   readonly records: readonly Change[];

@@ -18,8 +18,9 @@ import { type Codec, encode, fromLevel, listOf, optional, record, u32, varint } 
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { GroupLog, WriteAheadLog } from '../../log/types.js';
+import type { Change } from '../change.js';
 import { adoption, change, listOmitted, markOmitted, OMITTED_VALUES_LEVEL } from './change-codec.js';
-import { type Change, type HistoryPart, hasLargeValue, omitValue, sizeOfChange } from './change-history.js';
+import { type HistoryPart, hasLargeValue, omitValue, sizeOfChange } from './change-history.js';
 import type { Adoption, Term } from './types.js';
 
 /** The change feed's state, other than the changes themselves, at a checkpoint. */

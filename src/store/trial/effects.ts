@@ -14,7 +14,7 @@
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import type { EngineRecord } from '../../engine/record.js';
-import { CHANGE_TYPES, type Change } from '../feed/change-history.js';
+import { CHANGE_TYPES, type Change } from '../change.js';
 import type { Removal } from '../removed-versions.js';
 
 const HAS_VALUE = 1;

@@ -9,7 +9,7 @@ import { slotOfToken } from '../../base/slots.js';
 import type { Damage } from '../../engine/damage.js';
 import type { EngineRecord } from '../../engine/record.js';
 import type { Engine, EngineKind, OrderedKeys, VersionVisitor } from '../../engine/types.js';
-import type { Change } from '../feed/change-history.js';
+import type { Change } from '../change.js';
 import type { Effect } from './effects.js';
 import { OverlayOrder } from './overlay-order.js';
 import { SortedKeys } from './sorted-keys.js';

@@ -1,11 +1,11 @@
 /** The parts of a state machine as a trial sees them: each reads through to the real one, and keeps its changes to itself. */
 import { isOfElements, type KeyPlaces, ownerIdOf } from '../../base/key-places.js';
 import { RecordDamaged } from '../../engine/damage.js';
+import type { Change } from '../change.js';
 import type { ExecutionContext } from '../command.js';
 import { CommandRunner } from '../command-runner.js';
 import type { UsedScript } from '../commands/quoin-effects.js';
 import { ChangeFeed } from '../feed/change-feed.js';
-import type { Change } from '../feed/change-history.js';
 import { type OpenBucket, OpenBuckets, type OpenBucketsHost } from '../open-buckets.js';
 import { ErrorReply, type Reply } from '../reply.js';
 import { hashOfCall, sourceOfCall } from '../scripts/script-call.js';

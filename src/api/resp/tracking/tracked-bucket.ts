@@ -9,7 +9,7 @@
 import { LIMITS } from '../../../base/limits.js';
 import type { NodeServer } from '../../../server/types.js';
 import type { Watch, WatchEvent } from '../../../server/watches/watch.js';
-import type { Change } from '../../../store/feed/change-history.js';
+import type { Change } from '../../../store/change.js';
 import type { BucketDescription } from '../../../store/types.js';
 import { TrackedKeys } from './tracked-keys.js';
 
