@@ -2,9 +2,9 @@
 import type { ServerDuplexStream, ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Completion } from '../../replication/request.js';
 import { ANY_VERSION } from '../../store/condition.js';
 import { replicationOf } from '../../store/replication/index.js';
+import type { Reply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import { EACH_OPERATION } from '../access/needs.js';
 import { commitSteps } from '../operations/commit.js';
@@ -17,17 +17,14 @@ import type {
   BatchReply,
   BatchRequest,
   DeleteRequest,
-  Empty,
-  GetReply,
   GetRequest,
-  InsertReply,
   InsertRequest,
   Operation,
   Result,
   SessionReply,
   SessionRequest,
 } from './messages.js';
-import { type GrpcMethods, stream, unary } from './method.js';
+import { type GrpcMethod, type GrpcMethods, stream, unary } from './method.js';
 import { bucketOf, resultOf, type StoreCall, storeCallOf, tokenIn } from './operations.js';
 import { SessionStream } from './session.js';
 import { watch } from './watch.js';
@@ -42,34 +39,31 @@ function singleCallOf(gateway: GrpcGateway, operation: Operation, defaultBucket?
   throw new QuoinError('WRONG_ARGUMENTS', 'new_version is for the writes of sessions');
 }
 
-/** Runs one operation and responds with the part of its result that `pick` selects. */
-function answer<R>(
-  gateway: GrpcGateway,
-  operation: Operation,
-  callback: sendUnaryData<R>,
-  pick: (result: Result) => R | undefined,
-): void {
-  try {
-    const call = singleCallOf(gateway, operation);
-    const completion: Completion = {
-      complete: (reply) => {
-        const result = resultOf(call.definition, reply);
-        if ('error' in result) callback(serviceError(result.error));
-        else callback(null, pick(result));
-      },
-    };
-    startCommand(gateway.node, call.bucket, call, call, completion);
-  } catch (error) {
-    callback(serviceErrorOf(error));
-  }
+function startCall(gateway: GrpcGateway, call: StoreCall, onResult: (result: Result) => void): void {
+  const complete = (reply: Reply): void => onResult(resultOf(call.definition, reply));
+  startCommand(gateway.node, call.bucket, call, call, { complete });
 }
 
-function resultOfBatch(gateway: GrpcGateway, call: StoreCall): Promise<Result> {
-  return new Promise((resolve) =>
-    startCommand(gateway.node, call.bucket, call, call, {
-      complete: (reply) => resolve(resultOf(call.definition, reply)),
-    }),
-  );
+/** Defines a method that runs one operation and responds with the part of its result that `pick` selects. */
+function defineKeyMethod<Request, Response>(
+  kind: 'reads' | 'writes',
+  toOperation: (request: Request) => Operation,
+  pick: (result: Result) => Response | undefined,
+): GrpcMethod {
+  return {
+    needs: EACH_OPERATION,
+    kind,
+    handle(gateway, { request }: ServerUnaryCall<Request, Response>, callback: sendUnaryData<Response>) {
+      try {
+        startCall(gateway, singleCallOf(gateway, toOperation(request)), (result) => {
+          if ('error' in result) callback(serviceError(result.error));
+          else callback(null, pick(result));
+        });
+      } catch (error) {
+        callback(serviceErrorOf(error));
+      }
+    },
+  };
 }
 
 /** Runs all calls atomically, as one command in the group's log. */
@@ -117,38 +111,28 @@ async function batch(gateway: GrpcGateway, request: BatchRequest): Promise<Batch
   return {
     results: replicationOf(bucket).linearizable
       ? await atOnce(gateway, bucket, calls, token)
-      : await Promise.all(calls.map((call) => resultOfBatch(gateway, call))),
+      : await Promise.all(
+          calls.map((call) => new Promise<Result>((resolve) => startCall(gateway, call, resolve))),
+        ),
   };
 }
 
 export const KV_METHODS: GrpcMethods = {
-  Get: {
-    needs: EACH_OPERATION,
-    kind: 'reads',
-    handle(gateway, { request }: ServerUnaryCall<GetRequest, GetReply>, callback: sendUnaryData<GetReply>) {
-      answer(gateway, { get: request }, callback, (result) => ('get' in result ? result.get : undefined));
-    },
-  },
-  Insert: {
-    needs: EACH_OPERATION,
-    kind: 'writes',
-    handle(
-      gateway,
-      { request }: ServerUnaryCall<InsertRequest, InsertReply>,
-      callback: sendUnaryData<InsertReply>,
-    ) {
-      answer(gateway, { insert: request }, callback, (result) =>
-        'insert' in result ? result.insert : undefined,
-      );
-    },
-  },
-  Delete: {
-    needs: EACH_OPERATION,
-    kind: 'writes',
-    handle(gateway, { request }: ServerUnaryCall<DeleteRequest, Empty>, callback: sendUnaryData<Empty>) {
-      answer(gateway, { delete: request }, callback, () => ({}));
-    },
-  },
+  Get: defineKeyMethod(
+    'reads',
+    (get: GetRequest) => ({ get }),
+    (result) => ('get' in result ? result.get : undefined),
+  ),
+  Insert: defineKeyMethod(
+    'writes',
+    (insert: InsertRequest) => ({ insert }),
+    (result) => ('insert' in result ? result.insert : undefined),
+  ),
+  Delete: defineKeyMethod(
+    'writes',
+    (request: DeleteRequest) => ({ delete: request }),
+    () => ({}),
+  ),
   Batch: { ...unary(EACH_OPERATION, batch), kind: 'writes' },
   Scan: stream('scan', scan),
   Range: stream('scan', range),

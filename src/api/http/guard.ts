@@ -6,6 +6,7 @@ import { invariant } from '../../base/errors.js';
 import { ONE_KEY } from '../../store/shapes.js';
 import { type Caller, checkRights, type OperationNeed } from '../access/access-control.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION, isAudited } from '../access/needs.js';
+import { RightsGuard } from '../access/rights-guard.js';
 import type { ConnectionPlaces } from '../connection-places.js';
 import type { Gateway } from '../operations/gateway.js';
 import { corsHeaders, type OriginRules, refuseForeignName, refuseForeignPage } from './origins.js';
@@ -35,6 +36,16 @@ function placeOf(route: Route, request: FastifyRequest): Omit<OperationNeed, 'ri
 export function callerOf({ caller }: FastifyRequest): Caller {
   invariant(caller !== undefined, 'the caller of a request is unknown');
   return caller;
+}
+
+/** Checks these needs now, and returns a guard that checks them again while the request waits or streams. */
+export function guardNeeds(
+  { gateway: { access }, request }: HttpCall,
+  needs: readonly OperationNeed[],
+): RightsGuard {
+  return new RightsGuard(access, () => {
+    for (const need of needs) checkRights(access, callerOf(request), need);
+  });
 }
 
 /** Returns whether the caller may run a command, for routes that leave out what it may not see. A denial is not recorded in ACL LOG. */

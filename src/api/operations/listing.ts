@@ -1,7 +1,7 @@
 /** Reads one page of a bucket: keys in the order of their slots (list), or entries in the order of their keys (range). */
 import type { ReadConsistency } from '../../replication/request.js';
 import { type RangeAnswer, type RangeQuery, rangeAnswerOf, rangeArguments } from '../../store/range-query.js';
-import { isArrayReply } from '../../store/reply.js';
+import { isArrayReply, type Reply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { OperationNeed } from '../access/access-control.js';
 import type { RightsGuard } from '../access/rights-guard.js';
@@ -27,20 +27,27 @@ interface RangeOptions {
 
 export const isListCursor = (text: string): boolean => /^\d{1,16}$/.test(text);
 
-/** A page may be short or empty. The last page has no cursor. */
-export async function readKeyPage(
-  gateway: Pick<Gateway, 'node'>,
-  bucket: BucketDescription,
-  { cursor = NO_CURSOR, prefix, limit }: ListQuery,
-  options?: SubmitOptions,
-): Promise<{ readonly keys: readonly Buffer[]; readonly cursor: string | undefined }> {
-  const args = [Buffer.from(cursor), prefix, Buffer.from(String(limit))];
-  const reply = await submit(gateway, 'quoin.list', bucket, args, options);
+export function encodeListArguments(cursor: string, prefix: Buffer, limit: number): Buffer[] {
+  return [Buffer.from(cursor), prefix, Buffer.from(String(limit))];
+}
+
+/** Decodes the reply of `quoin.list`. A page may be short or empty. The last page has no cursor. */
+export function decodeKeyPage(reply: Reply): { keys: readonly Buffer[]; cursor: string | undefined } {
   const [next, keys = null] = isArrayReply(reply) ? reply : [];
   if (!Buffer.isBuffer(next) || !isArrayReply(keys) || !keys.every((key) => Buffer.isBuffer(key)))
     throw unexpectedReply('quoin.list');
   const text = next.toString();
   return { keys, cursor: text === NO_CURSOR ? undefined : text };
+}
+
+export async function readKeyPage(
+  gateway: Pick<Gateway, 'node'>,
+  bucket: BucketDescription,
+  { cursor = NO_CURSOR, prefix, limit }: ListQuery,
+  options?: SubmitOptions,
+): Promise<ReturnType<typeof decodeKeyPage>> {
+  const args = encodeListArguments(cursor, prefix, limit);
+  return decodeKeyPage(await submit(gateway, 'quoin.list', bucket, args, options));
 }
 
 /** A page with values needs the right to read each of its keys. */

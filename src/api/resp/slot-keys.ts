@@ -8,10 +8,11 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { firstTokenOfSlot, slotOf } from '../../base/slots.js';
-import { commandByName } from '../../store/registry.js';
-import { ErrorReply, type Reply } from '../../store/reply.js';
+import { EMPTY } from '../../store/arguments.js';
+import { quoinList } from '../../store/commands/quoin-list.js';
+import { ErrorReply } from '../../store/reply.js';
+import { decodeKeyPage, encodeListArguments } from '../operations/listing.js';
 import type { ClientSession } from './session.js';
-import { bulk } from './words.js';
 
 const PAGE_KEYS = 1000;
 
@@ -21,8 +22,6 @@ export async function keysInSlot(
   slot: number,
   most: number,
 ): Promise<Buffer[] | ErrorReply> {
-  const list = commandByName('quoin.list');
-  if (list === undefined) return ErrorReply.of('NOT_SUPPORTED', 'this node does not list keys');
   const walked = client.bucket.slot ?? slot;
   const keys: Buffer[] = [];
   const limit = Math.min(most, LIMITS.maxArguments);
@@ -30,22 +29,16 @@ export async function keysInSlot(
   // As an argument the cursor 0 is the start of slot 0, in a reply it is the end.
   const slotEnd = firstTokenOfSlot(walked + 1) / 4;
   while (keys.length < limit) {
-    const reply: Reply = await client.link.request(list, [
-      bulk(cursor),
-      Buffer.alloc(0),
-      bulk(String(PAGE_KEYS)),
-    ]);
+    const reply = await client.link.request(quoinList, encodeListArguments(cursor, EMPTY, PAGE_KEYS));
     if (reply instanceof ErrorReply) return reply;
-    if (!Array.isArray(reply)) break;
-    const [next, page] = reply as readonly Reply[];
-    if (!Buffer.isBuffer(next) || !Array.isArray(page)) break;
-    for (const key of page) {
-      if (!Buffer.isBuffer(key) || slotOf(key) !== slot) continue;
+    const page = decodeKeyPage(reply);
+    for (const key of page.keys) {
+      if (slotOf(key) !== slot) continue;
       keys.push(key);
       if (keys.length >= limit) return keys;
     }
-    cursor = next.toString('latin1');
-    if (cursor === '0' || Number(cursor) >= slotEnd) break;
+    if (page.cursor === undefined || Number(page.cursor) >= slotEnd) break;
+    cursor = page.cursor;
   }
   return keys;
 }

@@ -2,14 +2,12 @@
 import { QuoinError } from '../../../base/errors.js';
 import { parseDurationMs } from '../../../server/configuration/index.js';
 import { MAX_LEASE_MS } from '../../../store/locks.js';
-import { checkRights } from '../../access/access-control.js';
 import { EACH_OPERATION } from '../../access/needs.js';
-import { RightsGuard } from '../../access/rights-guard.js';
 import { checkKey, requireBucket } from '../../operations/gateway.js';
 import { LONGEST_LOCK_WAIT_MS, LockQueue } from '../../operations/locks.js';
 import { tokenOf } from '../choices.js';
 import { SESSION, sessionStamp } from '../conditions.js';
-import { callerOf } from '../guard.js';
+import { guardNeeds } from '../guard.js';
 import { endOf, type HttpCall, jsonAnswer, type Route } from '../route.js';
 import { about, COUNT, DURATION, FLAG, objectOf, TEXT } from '../schemas.js';
 
@@ -32,11 +30,11 @@ function durationOf(
 }
 
 /** The lock that a request names. */
-function lockOf({ gateway, path, query, request }: HttpCall) {
+function lockOf(call: HttpCall) {
+  const { gateway, path, query } = call;
   const bucket = requireBucket(gateway, path.bucket);
   const name = checkKey(gateway, query.required('key'));
-  const need = { right: 'set', bucket: bucket.name, key: name };
-  const guard = new RightsGuard(gateway.access, () => checkRights(gateway.access, callerOf(request), need));
+  const guard = guardNeeds(call, [{ right: 'set', bucket: bucket.name, key: name }]);
   return { bucket, name, token: tokenOf(query) ?? 0, guard };
 }
 

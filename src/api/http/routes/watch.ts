@@ -7,13 +7,11 @@ import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { parseDurationMs } from '../../../server/configuration/index.js';
 import type { WatchEvent } from '../../../server/watches/watch.js';
-import { checkRights } from '../../access/access-control.js';
-import { RightsGuard } from '../../access/rights-guard.js';
 import { requireBucket } from '../../operations/gateway.js';
 import { EventStream, listWatchNeeds, pollEvents, type WatchedKeys } from '../../operations/watch.js';
-import { callerOf } from '../guard.js';
+import { guardNeeds } from '../guard.js';
 import { jsonBytes } from '../json.js';
-import type { HttpCall, Route } from '../route.js';
+import { endOf, type HttpCall, type Route } from '../route.js';
 import { about, DURATION, TEXT } from '../schemas.js';
 
 /** The interval at which an idle stream reports its position, so that proxies keep it open and its client can resume from there. */
@@ -33,22 +31,15 @@ export interface CallerStream {
 }
 
 /** Begins to watch what the caller asks for, until it disconnects or the server closes. */
-export function openStream({ gateway, path, query, request, reply }: HttpCall): CallerStream {
+export function openStream(call: HttpCall): CallerStream {
+  const { gateway, path, query, request } = call;
   const bucket = requireBucket(gateway, path.bucket);
   const prefix = query.bytes('prefix') ?? Buffer.alloc(0);
   const resumed = request.headers['last-event-id'];
   const after = typeof resumed === 'string' && resumed !== '' ? resumed : query.text('after');
   const watched = { bucket, prefix, after };
-  const guard = new RightsGuard(gateway.access, () => {
-    for (const need of listWatchNeeds(watched)) checkRights(gateway.access, callerOf(request), need);
-  });
-  const stream = new EventStream(gateway.node, watched, guard);
-  const end = (): void => stream.close();
-  gateway.closing.addEventListener('abort', end, { once: true });
-  reply.raw.once('close', () => {
-    gateway.closing.removeEventListener('abort', end);
-    end();
-  });
+  const stream = new EventStream(gateway.node, watched, guardNeeds(call, listWatchNeeds(watched)));
+  endOf(call).addEventListener('abort', () => stream.close());
   return { watched, stream };
 }
 
