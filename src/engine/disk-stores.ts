@@ -22,15 +22,9 @@ import type { Damage, RecordDamaged } from './damage.js';
 import { noteName } from './engine-host.js';
 import { isSideEngine } from './engines.js';
 import { DAMAGE_NOTE, RECOUNT_NOTE } from './ledger-engine.js';
+import { readRedoTable } from './legacy/redo-table.js';
 import type { TokenRange } from './record.js';
-import {
-  decodeRedo,
-  decodeRedoNote,
-  encodeRedoNote,
-  REDO,
-  type RedoNote,
-  type StoreRedo,
-} from './redo-codec.js';
+import { decodeRedoNote, encodeRedoNote, REDO, type RedoNote, type StoreRedo } from './redo-codec.js';
 import { REDO_FILES_NOTE, type RedoFiles, type TableRedo } from './redo-files.js';
 import { commitTo } from './salvaged-store.js';
 import type { SideStore, SideWrite } from './side-store.js';
@@ -43,9 +37,6 @@ const PORTION: PortionSize = { writes: 8192, bytes: 16 << 20 };
 /** Share of a commit's time for writing the redo. */
 const REDO_SHARE = 1 / 4;
 const NO_REDO: RedoNote = { isApplied: true, stores: [] };
-/** Bounds for reading redo of earlier versions in one step. */
-const GATHERED_RECORDS = 256;
-const GATHERED_BYTES = 1 << 20;
 
 export interface DiskStoresOptions {
   readonly home: DiskStore;
@@ -280,7 +271,7 @@ export class DiskStores implements DiskStore {
       if (side.applied === number) continue;
       if (isApplied || side.applied !== number - 1) throw this.#notOfOneTime(side, number);
       const read = (): Iterator<SideWrite> =>
-        names === undefined ? this.#earlierRedo(kind) : sideWrites(names, tables);
+        names === undefined ? readRedoTable(this.#home, kind, refuseDamaged) : sideWrites(names, tables);
       await side.apply({ number, dropped, cleared, writes: { [Symbol.iterator]: read }, ...rest() });
     }
   }
@@ -296,30 +287,6 @@ export class DiskStores implements DiskStore {
       if (stores.length > 0) notes.set(REDO, encodeRedoNote(this.#redo));
     }
     await commitTo(this.#home, { tables: new Map(), notes });
-  }
-
-  /** Earlier versions kept the redo of side stores in a table of the home store. Reads it in small steps. */
-  *#earlierRedo(kind: EngineKind): Generator<SideWrite> {
-    const table = this.#home.openTable(REDO);
-    for (let next = 0; ; ) {
-      const gathered: SideWrite[] = [];
-      const from = next;
-      let bytes = 0;
-      table.scan(
-        from,
-        TOKEN_END,
-        (token, key, record) => {
-          next = token + 1;
-          const write = decodeRedo(key, record);
-          if (write.kind === kind) gathered.push(write);
-          bytes += key.length + record.value.length;
-          return next - from < GATHERED_RECORDS && bytes < GATHERED_BYTES;
-        },
-        refuseDamaged,
-      );
-      if (next === from) return;
-      yield* gathered;
-    }
   }
 
   /**

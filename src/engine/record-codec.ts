@@ -26,9 +26,9 @@ import { type KeyPlaces, SPREAD } from '../base/key-places.js';
 import { copyBytes } from '../base/short-bytes.js';
 import { checksumOf, recordChecksum, recordDigest } from './checksum.js';
 import { RecordDamaged, shownKey } from './damage.js';
+import { isTruncatedKey, KEY_LENGTH_END } from './legacy/truncated-keys.js';
 import type { EngineRecord } from './record.js';
 import { bucketOfTable } from './table-names.js';
-import { isTruncatedKey, KEY_LENGTH_END } from './truncated-keys.js';
 import type { DiskWrite, RecordSummary } from './types.js';
 
 const TOKEN_BYTES = 6;
@@ -111,7 +111,7 @@ function headBytesOf(flags: number): number {
 export interface StoredRecord {
   readonly key: Buffer;
   readonly record: EngineRecord;
-  /** The token and the checksum are those of a longer key (`truncated-keys.ts`). */
+  /** The token and the checksum are those of a longer key (`legacy/truncated-keys.ts`). */
   readonly isTruncated?: true;
 }
 

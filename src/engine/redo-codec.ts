@@ -5,14 +5,11 @@
  * `dropped` (tables), `cleared` (pairs of a table and its ranges of tokens, [from, to]) and `tables`, whose writes are in files
  * (`redo-files.ts`).
  *
- * Earlier versions, whose notes lack `tables`, stored these writes as records of a table. A record's token is the write's number,
- * so that the order is kept. Its key:
- *
- *     removed (u8: 1 or 0) | token (u48, big-endian) | length (u8) | engine, '/', table | key
+ * Earlier versions, whose notes lack `tables`, stored these writes in a table (`legacy/redo-table.ts`).
  */
 
-import type { EngineRecord, TokenRange } from './record.js';
-import type { DiskWrite, EngineKind } from './types.js';
+import type { TokenRange } from './record.js';
+import type { EngineKind } from './types.js';
 
 /** Name of the note, and of the table of earlier versions. Neither buckets nor the node's own tables and notes have this name. */
 export const REDO = 'stores/redo';
@@ -67,29 +64,5 @@ export function decodeRedoNote(bytes: Buffer): RedoNote {
         ]),
       ),
     })),
-  };
-}
-
-const TOKEN_AT = 1;
-const NAME_LENGTH_AT = 7;
-const NAME_AT = 8;
-
-export interface RedoneWrite extends DiskWrite {
-  readonly kind: string;
-  readonly table: string;
-}
-
-export function decodeRedo(key: Buffer, { value, version, expiresAtMs }: EngineRecord): RedoneWrite {
-  const keyAt = NAME_AT + key[NAME_LENGTH_AT]!;
-  const name = key.toString('utf8', NAME_AT, keyAt);
-  const slash = name.indexOf('/');
-  return {
-    kind: name.slice(0, slash),
-    table: name.slice(slash + 1),
-    token: key.readUIntBE(TOKEN_AT, 6),
-    key: key.subarray(keyAt),
-    value: key[0] === 1 ? undefined : value,
-    version,
-    expiresAtMs,
   };
 }

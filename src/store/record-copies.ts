@@ -21,8 +21,8 @@ import { asError } from '../base/errors.js';
 import { elementsIdOf, isOfElements } from '../base/key-places.js';
 import { LIMITS } from '../base/limits.js';
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../base/slots.js';
+import { isTruncatedKey, KEY_LENGTH_END } from '../engine/legacy/truncated-keys.js';
 import type { EngineRecord } from '../engine/record.js';
-import { isTruncatedKey, KEY_LENGTH_END } from '../engine/truncated-keys.js';
 import type { Engine } from '../engine/types.js';
 import { typeOfStored } from './collections/stored-value.js';
 

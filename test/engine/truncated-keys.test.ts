@@ -4,6 +4,7 @@ import { ByteReader } from '../../src/base/bytes.js';
 import { slotOf, tokenOf } from '../../src/base/slots.js';
 import { recordChecksum } from '../../src/engine/checksum.js';
 import { RecordDamaged } from '../../src/engine/damage.js';
+import { KEY_LENGTH_END } from '../../src/engine/legacy/truncated-keys.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import {
   decodeKeyAndSummary,
@@ -12,7 +13,6 @@ import {
   encodeRecord,
   leadingBytesOf,
 } from '../../src/engine/record-codec.js';
-import { KEY_LENGTH_END } from '../../src/engine/truncated-keys.js';
 import { GroupCopy } from '../../src/store/record-copies.js';
 
 const VALUE = Buffer.from('value');

@@ -2,8 +2,8 @@
 import { ByteWriter } from '../../src/base/bytes.js';
 import { readBucket } from '../../src/store/bucket-codec.js';
 import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
+import { type StagedParts, writeStagedParts } from '../../src/store/legacy/slot-arrivals.js';
 import { SOURCES } from '../../src/store/scripts/sources.js';
-import { type StagedParts, writeStagedParts } from '../../src/store/slots/slot-arrivals.js';
 import { beginSlotEntry, FREEZE, readSlotEntry, SLOT_ENTRY } from '../../src/store/slots/slot-entries.js';
 import { writeSlotRecords } from '../../src/store/slots/slot-records.js';
 import type { SlotMove } from '../../src/store/slots/slot-table.js';

@@ -12,9 +12,9 @@ import { SLOT_COUNT, slotOf, tokenOf } from '../../src/base/slots.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
+import { writeStagedParts } from '../../src/store/legacy/slot-arrivals.js';
 import { ErrorReply, type Reply } from '../../src/store/reply.js';
 import type { Fingerprints } from '../../src/store/slots/fingerprints.js';
-import { writeStagedParts } from '../../src/store/slots/slot-arrivals.js';
 import {
   beginSlotEntry,
   encodeForget,

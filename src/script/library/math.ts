@@ -1,14 +1,15 @@
 /**
- * The `math` library. Where JavaScript does not specify the last digit of a result, a counted run takes it from `exact-math.ts`,
+ * The `math` library. Where JavaScript does not specify the last digit of a result, a counted run takes it from `legacy/exact-math.ts`,
  * so that all replicas agree. A timed run happens once, and uses the much faster functions of `Math`.
  */
-import * as exact from '../exact-math.js';
+import * as exact from '../legacy/exact-math.js';
 import type { Machine } from '../machine.js';
+import { scale } from '../scale.js';
 import { LuaTable } from '../table.js';
 import { type LuaFunction, NOTHING } from '../values.js';
 import { fill, integerOf, numberOf } from './arguments.js';
 
-/** The steps charged for a function of `exact-math.ts`. */
+/** The steps charged for a function of `legacy/exact-math.ts`. */
 const EXACT_STEPS = 2_000;
 const LARGEST_RANDOM = 2 ** 31 - 1;
 /** The constants of `drand48`, the generator that Redis uses. */
@@ -43,8 +44,8 @@ export function addMath(machine: Machine, random: RandomNumbers): void {
     };
   };
   machine.raise = (base, exponent) => {
-    // C and JavaScript differ for a base of 1 or -1.
-    if (machine.isTimed && Math.abs(base) !== 1) return base ** exponent;
+    // JavaScript gives NaN where the base is 1 or -1 and the exponent is not finite.
+    if (machine.isTimed) return Math.abs(base) === 1 && !Number.isFinite(exponent) ? 1 : base ** exponent;
     if (exponent !== 2) machine.spend(EXACT_STEPS);
     return exact.pow(base, exponent);
   };
@@ -77,7 +78,7 @@ export function addMath(machine: Machine, random: RandomNumbers): void {
     },
     ldexp: (...args) => {
       const exponent = Math.max(-4000, Math.min(4000, integerOf(machine, args, 2)));
-      return exact.scale(numberOf(machine, args, 1), exponent);
+      return scale(numberOf(machine, args, 1), exponent);
     },
     log: computed(exact.log, Math.log),
     log10: computed(exact.log10, Math.log10),

@@ -4,6 +4,7 @@
  *   dump = type u8 | value (`value-codec.ts`) | RDB version u16 | CRC-64 of all before it
  */
 import { ByteWriter, DecodeError } from '../../base/bytes.js';
+import { LEVEL_1_RDB_VERSION, LEVEL_1_TYPES } from '../legacy/level-1-dumps.js';
 import { ErrorReply } from '../reply.js';
 import { crc64 } from './crc64.js';
 import { DumpReader } from './dump-reader.js';
@@ -22,25 +23,6 @@ export const FULL_DUMPS_LEVEL = 2;
 
 const CHECKSUM_BYTES = 8;
 const FOOTER_BYTES = 2 + CHECKSUM_BYTES;
-
-/** The latest RDB version and the types that level 1 reads. They never change. */
-const LATEST_VERSION = 12;
-const FORM = {
-  string: 0,
-  list: 1,
-  set: 2,
-  hash: 4,
-  sortedSet: 5,
-  integers: 11,
-  stream1: 15,
-  compactHash: 16,
-  compactSortedSet: 17,
-  compactList: 18,
-  stream2: 19,
-  compactSet: 20,
-  stream3: 21,
-} as const;
-const LEVEL_1_TYPES: ReadonlySet<number> = new Set(Object.values(FORM));
 
 const EXPIRING_HASH_TYPES: ReadonlySet<number | undefined> = new Set([
   RDB_TYPE.valkeyExpiringHash,
@@ -67,7 +49,7 @@ export function decodeDump(dump: Buffer, level = FULL_DUMPS_LEVEL): DumpedValue 
   if (dump.length < FOOTER_BYTES) return WRONG_FOOTER;
   const isStrict = level >= FULL_DUMPS_LEVEL;
   const version = dump.readUInt16LE(dump.length - FOOTER_BYTES);
-  if (isStrict ? !isKnownVersion(version) : version > LATEST_VERSION) return WRONG_FOOTER;
+  if (isStrict ? !isKnownVersion(version) : version > LEVEL_1_RDB_VERSION) return WRONG_FOOTER;
   if (!crc64(dump.subarray(0, -CHECKSUM_BYTES)).equals(dump.subarray(-CHECKSUM_BYTES))) return WRONG_FOOTER;
   try {
     const reader = new DumpReader(dump.subarray(0, -FOOTER_BYTES), isStrict);

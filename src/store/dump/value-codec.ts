@@ -14,7 +14,7 @@ import type { DumpReader } from './dump-reader.js';
 import { writeInt64, writeLength, writeLong, writeStrings } from './dump-writer.js';
 import { type DumpedStream, readStream, writeStream } from './stream-dump.js';
 
-/** The byte in front of a value. Level 1 reads only the types that `dump.ts` lists. @level 2 */
+/** The byte in front of a value. Level 1 reads only the types that `../legacy/level-1-dumps.ts` lists. @level 2 */
 export const RDB_TYPE = {
   string: 0,
   list: 1,

@@ -6,7 +6,7 @@
  *
  * A `compare` entry changes nothing. It marks the moment as of which replicas compare all their slots, or the keys of the listed
  * slots. A `cut` entry changes nothing either: members pause their replies for the number of milliseconds in its `rest`.
- * `freeze`, `forget`, `compare` and `drop` have no `rest`. `slot-moves.ts` and `slot-arrivals.ts` describe the `rest` of the other
+ * `freeze`, `forget`, `compare` and `drop` have no `rest`. `slot-moves.ts` and `../legacy/slot-arrivals.ts` describe the `rest` of the other
  * kinds. Batches of commands begin with another mark.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
@@ -22,7 +22,7 @@ export const SLOT_ENTRY = {
   forget: 3,
   compare: 4,
   cut: 5,
-  /** The kinds from here on are for a slot that comes in parts (`slot-arrivals.ts`). */
+  /** The kinds from here on are for a slot that comes in parts (`../legacy/slot-arrivals.ts`). */
   part: 6,
   adoptStaged: 7,
   bring: 8,

@@ -1,13 +1,11 @@
 /**
  * Changes a group's state when slots leave or join the group. It applies the entries about them, and writes what this group knows
- * of
- * frozen slots, besides their records, as the entry for the target group's log:
+ * of frozen slots, besides their records, as the entry for the target group's log:
  *
  *   adoptFetched = (see `slot-entries.ts`) | freeze | scripts | version varint | time varint | count varint | bucket* | floors
  *   bytes | history bytes of each slot
  *
- * Logs of version 0.2 and earlier have the records too, in `adopt` entries. There a slot that is too large for one entry comes in
- * parts (`slot-arrivals.ts`) before it is imported by `adoptStaged`.
+ * Logs of Quoin 0.1 and 0.2 have the records too (`../legacy/logged-slots.ts`).
  *
  * Invariants:
  * - the content of a frozen slot does not change until the target group has it;
@@ -21,24 +19,16 @@
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import { readBucket, writeBucket } from '../bucket-codec.js';
 import type { ChangeFeed } from '../feed/change-feed.js';
+import { LoggedSlots } from '../legacy/logged-slots.js';
+import type { SlotArrivals } from '../legacy/slot-arrivals.js';
 import type { OpenBuckets } from '../open-buckets.js';
 import type { RemovedVersions } from '../removed-versions.js';
 import type { ScriptSources } from '../scripts/sources.js';
 import type { SessionTable } from '../sessions.js';
-import type { MovedRecord } from '../types.js';
 import type { IncomingSlots } from './incoming-slots.js';
 import type { MissingSlots } from './missing-slots.js';
-import { readStagedParts, type SlotArrivals } from './slot-arrivals.js';
 import { beginSlotEntry, FREEZE, type Freeze, readSlotEntry, SLOT_ENTRY } from './slot-entries.js';
-import { readSlotRecords } from './slot-records.js';
 import type { SlotMove, SlotTable } from './slot-table.js';
-
-function onlyOne(slots: readonly SlotMove[]): SlotMove {
-  const [moved] = slots;
-  if (moved === undefined || slots.length > 1)
-    throw new DecodeError('a slot that comes in parts comes alone');
-  return moved;
-}
 
 export interface SlotMovesHost {
   readonly feed: ChangeFeed;
@@ -61,22 +51,27 @@ export interface SlotMovesHost {
 
 export class SlotMoves {
   readonly #host: SlotMovesHost;
+  readonly #logged: LoggedSlots;
 
   constructor(host: SlotMovesHost) {
     this.#host = host;
+    this.#logged = new LoggedSlots({
+      ...host,
+      takeOver: (adopted, reader) => this.#takeOver(adopted, reader),
+      remember: (slot, history) => this.#remember(slot, history),
+    });
   }
 
   apply(payload: Buffer): void {
     const { kind, slots, reader } = readSlotEntry(payload);
     if (kind === SLOT_ENTRY.freeze) this.#host.table.freeze(slots);
-    else if (kind === SLOT_ENTRY.adopt) this.#adopt(slots, reader);
     else if (kind === SLOT_ENTRY.adoptFetched) this.#adoptFetched(slots, reader);
     else if (kind === SLOT_ENTRY.forget) this.#forget(slots);
-    else if (kind === SLOT_ENTRY.part) this.#host.arrivals.take(onlyOne(slots), reader);
-    else if (kind === SLOT_ENTRY.adoptStaged) this.#adoptStaged(onlyOne(slots), reader);
-    else if (kind === SLOT_ENTRY.bring) this.#host.arrivals.bring(onlyOne(slots), reader);
-    else if (kind === SLOT_ENTRY.drop) this.#host.arrivals.forget(slots);
-    else if (kind !== SLOT_ENTRY.compare && kind !== SLOT_ENTRY.cut)
+    else if (
+      kind !== SLOT_ENTRY.compare &&
+      kind !== SLOT_ENTRY.cut &&
+      !this.#logged.apply(kind, slots, reader)
+    )
       throw new DecodeError(`kind ${kind} of an entry about slots is not known`);
   }
 
@@ -89,29 +84,6 @@ export class SlotMoves {
       if (wasHeld) buckets.clearSlot(slot);
     });
     sessions.forgetSlots(forgotten);
-  }
-
-  #adopt(slots: readonly SlotMove[], reader: ByteReader): void {
-    const { table, buckets, arrivals, missing } = this.#host;
-    const adopted = slots.filter((candidate) => table.mayAdopt(candidate));
-    if (adopted.length === 0) return;
-    this.#takeOver(adopted, reader);
-    arrivals.forget(adopted);
-    table.adopt(adopted);
-    const taken = new Set(adopted);
-    const contents = new Map<number, readonly MovedRecord[]>();
-    for (const candidate of slots) {
-      const history = reader.bytes();
-      const records = readSlotRecords(reader);
-      if (!taken.has(candidate)) continue;
-      const { slot } = candidate;
-      this.#remember(slot, history);
-      if (table.isHeld(slot)) contents.set(slot, records);
-    }
-    reader.end();
-    // The old content of a missing slot may be unreadable.
-    for (const slot of contents.keys()) if (missing.delete(slot)) buckets.clearSlot(slot);
-    buckets.replaceSlots(contents);
   }
 
   /**
@@ -139,17 +111,6 @@ export class SlotMoves {
     const absent = adopted.filter((moved) => !here.has(moved)).map(({ slot }) => slot);
     this.#host.declareMissing(absent);
     missing.markUndamaged(absent);
-  }
-
-  /** Imports a slot whose records are staged. */
-  #adoptStaged(moved: SlotMove, reader: ByteReader): void {
-    const { arrivals, buckets, missing } = this.#host;
-    if (!arrivals.isStaged(moved, readStagedParts(reader))) return;
-    this.#takeOver([moved], reader);
-    this.#remember(moved.slot, reader.bytes());
-    reader.end();
-    if (missing.delete(moved.slot)) buckets.clearSlot(moved.slot);
-    arrivals.adopt(moved);
   }
 
   #remember(slot: number, history: Buffer): void {

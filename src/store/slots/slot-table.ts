@@ -30,7 +30,7 @@ export const STANDING = {
   overtaken: 3,
   /** The slot is migrating to another group, and a later owner already holds it on this node. */
   gone: 4,
-  /** The slot is being imported: the group has received all of it (`slot-arrivals.ts`), and this node's engines hold it. */
+  /** The slot is being imported: the group has received all of it (`../legacy/slot-arrivals.ts`), and this node's engines hold it. */
   arriving: 5,
   /** Like `arriving`, but a later owner already holds the slot on this node. */
   arrivingLate: 6,

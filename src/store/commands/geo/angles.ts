@@ -1,6 +1,6 @@
 /**
  * Sine, cosine and arc sine from Taylor series. They use only operations that IEEE 754 defines exactly, so replicas on different machines get the same
- * results, which JavaScript does not promise for `Math.sin`. The last digit may be wrong; `script/exact-math.ts` has it right, and is too slow for a
+ * results, which JavaScript does not promise for `Math.sin`. The last digit may be wrong; `script/legacy/exact-math.ts` has it right, and is too slow for a
  * search that measures thousands of distances.
  */
 

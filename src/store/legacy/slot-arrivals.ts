@@ -11,6 +11,8 @@
  * - while parts arrive, the content that this node's engines hold of the slot for another group is kept;
  * - either all staged records reach the buckets, or the slot is declared missing here: a damaged page may hide records without an
  *   error.
+ *
+ * Legacy: only logs and checkpoints of Quoin 0.2 have such slots. This file can go when their data directories are no longer read.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
@@ -19,16 +21,16 @@ import { firstTokenOfSlot, tokenOf } from '../../base/slots.js';
 import { startOfLostRange, unlessDamaged } from '../../engine/damage.js';
 import type { Engine } from '../../engine/types.js';
 import type { OpenBuckets } from '../open-buckets.js';
+import { beginSlotEntry, SLOT_ENTRY } from '../slots/slot-entries.js';
+import { readSlotPart } from '../slots/slot-stream.js';
+import type { SlotMove, SlotTable } from '../slots/slot-table.js';
 import type { MovedRecord } from '../types.js';
-import { beginSlotEntry, SLOT_ENTRY } from './slot-entries.js';
-import { readSlotPart } from './slot-stream.js';
-import type { SlotMove, SlotTable } from './slot-table.js';
 
 /** The limits of one batch: a number of records, and a size as a multiple of a part's. A batch has at least one record. */
 const PIECE_RECORDS = 10_000;
 const PIECE_PARTS = 4;
 
-/** Identifies the staged parts of a stream (`slot-stream.ts`). */
+/** Identifies the staged parts of a stream (`../slots/slot-stream.ts`). */
 export interface StagedParts {
   /** Number of the stream. Later streams have greater numbers. */
   readonly stream: number;

@@ -1,7 +1,11 @@
 /**
  * Powers, logarithms and trigonometric functions that give the same result on every machine. JavaScript leaves their last digits
  * to the engine, and replicas may run different engines, so they are computed in high-precision fixed point and rounded once.
+ *
+ * Legacy: only scripts of level 1 (Quoin 0.3) run on every replica and need these digits. This file can go when `LOWEST_LEVEL` rises
+ * above 1. The search for the first key of a script is a counted run at any level, and can then use `Math`.
  */
+import { scale } from '../scale.js';
 
 /** Bits after the point. */
 const BITS = 192n;
@@ -25,15 +29,6 @@ function exponentOf(value: number): number {
   const view = new DataView(new ArrayBuffer(8));
   view.setFloat64(0, value);
   return ((view.getUint16(0) >>> 4) & 0x7ff) - 1023;
-}
-
-/** `value * 2 ** exponent`, in steps that stay within range. */
-export function scale(value: number, exponent: number): number {
-  let result = value;
-  let left = exponent;
-  for (; left > 1000; left -= 1000) result *= 2 ** 1000;
-  for (; left < -1000; left += 1000) result *= 2 ** -1000;
-  return result * 2 ** left;
 }
 
 function fixed(value: number, bits = BITS): bigint {

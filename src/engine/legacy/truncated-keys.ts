@@ -1,10 +1,12 @@
 /**
- * Scripts of earlier versions could write keys of any length. Engines kept only the first `length % KEY_LENGTH_END` bytes of such a
+ * Scripts of Quoin 0.3 could write keys of any length. Engines kept only the first `length % KEY_LENGTH_END` bytes of such a
  * key, with the token and the checksum of the whole one. No client can read the record, but it is not damage of the disk, so it must
  * not stop a node or a backup.
+ *
+ * Legacy: this file can go when no data directory that Quoin 0.3 has written to is read any more.
  */
-import { placesOf, SPREAD } from '../base/key-places.js';
-import { slotOfToken } from '../base/slots.js';
+import { placesOf, SPREAD } from '../../base/key-places.js';
+import { slotOfToken } from '../../base/slots.js';
 
 /** The length of a key in memory has 17 bits. */
 export const KEY_LENGTH_END = 2 ** 17;

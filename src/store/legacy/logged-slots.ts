@@ -1,0 +1,88 @@
+/**
+ * Applies the entries that carry the records of a migrating slot through the log: `adopt` has whole slots, and a slot that is too
+ * large for one entry comes in parts (`slot-arrivals.ts`) before `adoptStaged` imports it. Today replicas fetch the records outside
+ * the log (`../slots/slot-moves.ts`).
+ *
+ * Legacy: Quoin 0.1 and 0.2 wrote these entries. A leader of today only finishes or drops a slot that they left half done. This file
+ * can go when their data directories are no longer read.
+ */
+import { type ByteReader, DecodeError } from '../../base/bytes.js';
+import type { OpenBuckets } from '../open-buckets.js';
+import type { MissingSlots } from '../slots/missing-slots.js';
+import { SLOT_ENTRY } from '../slots/slot-entries.js';
+import { readSlotRecords } from '../slots/slot-records.js';
+import type { SlotMove, SlotTable } from '../slots/slot-table.js';
+import type { MovedRecord } from '../types.js';
+import { readStagedParts, type SlotArrivals } from './slot-arrivals.js';
+
+function onlyOne(slots: readonly SlotMove[]): SlotMove {
+  const [moved] = slots;
+  if (moved === undefined || slots.length > 1)
+    throw new DecodeError('a slot that comes in parts comes alone');
+  return moved;
+}
+
+export interface LoggedSlotsHost {
+  readonly table: SlotTable;
+  readonly buckets: OpenBuckets;
+  readonly missing: Pick<MissingSlots, 'delete'>;
+  readonly arrivals: SlotArrivals;
+  /** Imports the source group's state other than the content of its slots. */
+  takeOver(adopted: readonly SlotMove[], reader: ByteReader): void;
+  /** Imports the removed versions and the outcomes of commands of a slot. */
+  remember(slot: number, history: Buffer): void;
+}
+
+export class LoggedSlots {
+  readonly #host: LoggedSlotsHost;
+
+  constructor(host: LoggedSlotsHost) {
+    this.#host = host;
+  }
+
+  /** Applies the rest of an entry. Returns false if it is of another kind. */
+  apply(kind: number, slots: readonly SlotMove[], reader: ByteReader): boolean {
+    const { arrivals } = this.#host;
+    if (kind === SLOT_ENTRY.adopt) this.#adopt(slots, reader);
+    else if (kind === SLOT_ENTRY.part) arrivals.take(onlyOne(slots), reader);
+    else if (kind === SLOT_ENTRY.adoptStaged) this.#adoptStaged(onlyOne(slots), reader);
+    else if (kind === SLOT_ENTRY.bring) arrivals.bring(onlyOne(slots), reader);
+    else if (kind === SLOT_ENTRY.drop) arrivals.forget(slots);
+    else return false;
+    return true;
+  }
+
+  #adopt(slots: readonly SlotMove[], reader: ByteReader): void {
+    const { table, buckets, arrivals, missing } = this.#host;
+    const adopted = slots.filter((candidate) => table.mayAdopt(candidate));
+    if (adopted.length === 0) return;
+    this.#host.takeOver(adopted, reader);
+    arrivals.forget(adopted);
+    table.adopt(adopted);
+    const taken = new Set(adopted);
+    const contents = new Map<number, readonly MovedRecord[]>();
+    for (const candidate of slots) {
+      const history = reader.bytes();
+      const records = readSlotRecords(reader);
+      if (!taken.has(candidate)) continue;
+      const { slot } = candidate;
+      this.#host.remember(slot, history);
+      if (table.isHeld(slot)) contents.set(slot, records);
+    }
+    reader.end();
+    // The old content of a missing slot may be unreadable.
+    for (const slot of contents.keys()) if (missing.delete(slot)) buckets.clearSlot(slot);
+    buckets.replaceSlots(contents);
+  }
+
+  /** Imports a slot whose records are staged. */
+  #adoptStaged(moved: SlotMove, reader: ByteReader): void {
+    const { arrivals, buckets, missing } = this.#host;
+    if (!arrivals.isStaged(moved, readStagedParts(reader))) return;
+    this.#host.takeOver([moved], reader);
+    this.#host.remember(moved.slot, reader.bytes());
+    reader.end();
+    if (missing.delete(moved.slot)) buckets.clearSlot(moved.slot);
+    arrivals.adopt(moved);
+  }
+}
