@@ -2,8 +2,7 @@
  * The key-value state machine of one replica group on one node: entries of the group's log in, state and replies out.
  *
  * State: the group's slots (`slots/slot-table.ts`), log time, the buckets opened in this log with their keys (`open-buckets.ts`),
- * the
- * sessions (`sessions.ts`), and for each slot that came with a snapshot the index it already reflects (`reflected-slots.ts`).
+ * the sessions (`sessions.ts`), and for each slot that came with a snapshot the index it already reflects (`reflected-slots.ts`).
  *
  * Invariants:
  * - `apply` depends on state and entry alone: no clock, no randomness, no cluster map;
@@ -20,7 +19,7 @@
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
 import { invariant } from '../base/errors.js';
 import { ownerIdOf } from '../base/key-places.js';
-import { FIRST_LEVEL, levelOfMark, markOfLevel } from '../base/levels.js';
+import { FIRST_LEVEL } from '../base/levels.js';
 import { LIMITS } from '../base/limits.js';
 import { NodeLevel } from '../base/node-level.js';
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
@@ -28,7 +27,6 @@ import { RecordDamaged, startOfLostRange } from '../engine/damage.js';
 import type { Engine } from '../engine/types.js';
 import { checkArity } from './arity.js';
 import { BatchCursor, sessionToKey } from './batch.js';
-import { readBucket, writeBucket } from './bucket-codec.js';
 import type { BucketCommand, CommandDefinition } from './command.js';
 import { firstKeyIn } from './command-keys.js';
 import { COUNTED, CommandRunner, PEEKED, unknownBucket } from './command-runner.js';
@@ -72,6 +70,7 @@ import { SlotOutline } from './slots/slot-outline.js';
 import { SlotRepairs } from './slots/slot-repairs.js';
 import { readSlotPart, SlotStream } from './slots/slot-stream.js';
 import { SlotTable } from './slots/slot-table.js';
+import { encodeStateMetadata, restoreStateMetadata, type StateMetadataParts } from './state-metadata.js';
 import { EntryGuard } from './trial/entry-guard.js';
 import { Trial, type TrialLimits } from './trial/trial.js';
 import type { BucketDescription, LogEngineProvider, SessionStamp } from './types.js';
@@ -103,20 +102,6 @@ export interface StateMachineOptions {
 export function createStateMachine(options: StateMachineOptions): GroupStateMachine {
   return new StateMachine(options);
 }
-
-const HEAD_FORMAT = 8;
-/** As format 8, without scripts: earlier versions of Quoin can read it as long as no script has run. */
-const UNSCRIPTED_HEAD_FORMAT = 7;
-/** As format 7, without incoming slots. */
-const TIMED_HEAD_FORMAT = 6;
-/** As format 4, plus a slot that arrives in parts. This format and earlier ones belong to logs whose versions are not based on time. */
-const ARRIVING_HEAD_FORMAT = 5;
-/** As format 3, with the slots that are missing. */
-const MISSING_HEAD_FORMAT = 4;
-/** As format 3, without the state of slot migrations: the group has its initial slots. */
-const UNMOVED_HEAD_FORMAT = 2;
-/** As format 2, without the version and the removed versions. */
-const FIRST_HEAD_FORMAT = 1;
 
 const REPLY_FORGOTTEN = ErrorReply.of(
   'OUTCOME_UNKNOWN',
@@ -703,26 +688,7 @@ class StateMachine implements GroupStateMachine {
   // Snapshots
 
   encodeHead(): Buffer {
-    const writer = new ByteWriter(1024);
-    if (this.level !== FIRST_LEVEL) writer.u8(markOfLevel(this.level));
-    writer.u8(this.#sources.isEmpty ? UNSCRIPTED_HEAD_FORMAT : HEAD_FORMAT);
-    writer.varint(this.#runner.version);
-    this.#versions.write(writer);
-    this.slotTable.write(writer);
-    this.#removed.write(writer);
-    writer.varint(this.#runner.logTimeMs);
-    const buckets = [...this.buckets.values()].sort((left, right) => left.id - right.id);
-    writer.varint(buckets.length);
-    for (const bucket of buckets) writeBucket(writer, bucket);
-    this.#reflected.write(writer);
-    this.#missing.write(writer);
-    writer.u8(this.slotArrivals.current === undefined ? 0 : 1);
-    this.slotArrivals.write(writer);
-    this.incomingSlots.write(writer, this.level);
-    if (!this.#sources.isEmpty) this.#sources.write(writer);
-    this.#sessions.write(writer);
-    this.#sessions.writeForetold(writer);
-    return writer.take();
+    return encodeStateMetadata(this.#metadataParts(), this.level);
   }
 
   restoreHead(bytes: Buffer): void {
@@ -732,39 +698,33 @@ class StateMachine implements GroupStateMachine {
 
   /** `isOwn` is true if this replica encoded the metadata itself, as for a checkpoint. */
   #restore(bytes: Buffer, isOwn: boolean): void {
-    const reader = new ByteReader(bytes);
-    const first = reader.u8();
-    const level = levelOfMark(first);
-    this.#reachLevel(level ?? FIRST_LEVEL, isOwn ? 'the checkpoint' : 'a snapshot');
-    const format = level === undefined ? first : reader.u8();
-    if (format < FIRST_HEAD_FORMAT || format > HEAD_FORMAT)
-      throw new DecodeError(`head format ${format} is not known`);
-    this.#removed.clear();
-    this.#runner.version = format === FIRST_HEAD_FORMAT ? 0 : reader.varint();
-    if (format >= TIMED_HEAD_FORMAT) this.#versions.read(reader);
-    else this.#versions.restoreCounted(format <= UNMOVED_HEAD_FORMAT ? 0 : reader.varint());
-    if (format <= UNMOVED_HEAD_FORMAT) this.slotTable.restart();
-    else this.slotTable.read(reader);
-    if (format !== FIRST_HEAD_FORMAT) this.#removed.read(reader);
-    this.#runner.logTimeMs = reader.varint();
-    this.#buckets.forgetAll();
-    for (let left = reader.varint(); left > 0; left--) this.#buckets.open(readBucket(reader));
-    if (this.#isEmptied) this.#buckets.discardKeys();
-    this.#isEmptied = false;
-    this.#index = 0;
-    this.#reflected.read(reader);
-    this.#missing.clear();
-    this.#late.end();
-    this.slotArrivals.clear();
-    if (format >= MISSING_HEAD_FORMAT) this.#missing.read(reader);
-    const isArriving = format >= TIMED_HEAD_FORMAT ? reader.u8() === 1 : format === ARRIVING_HEAD_FORMAT;
-    if (isArriving) this.slotArrivals.read(reader);
-    if (format >= UNSCRIPTED_HEAD_FORMAT) this.incomingSlots.read(reader, isOwn);
-    if (format === HEAD_FORMAT) this.#sources.read(reader);
-    else this.#sources.clear();
-    this.#sessions.read(reader);
-    this.#sessions.foretell(reader);
+    restoreStateMetadata(this.#metadataParts(), bytes, {
+      isOwn,
+      reachLevel: (level) => this.#reachLevel(level, isOwn ? 'the checkpoint' : 'a snapshot'),
+      onBucketsOpened: () => {
+        if (this.#isEmptied) this.#buckets.discardKeys();
+        this.#isEmptied = false;
+        this.#index = 0;
+      },
+    });
     this.feed.restart();
+  }
+
+  #metadataParts(): StateMetadataParts {
+    return {
+      runner: this.#runner,
+      versions: this.#versions,
+      slotTable: this.slotTable,
+      removed: this.#removed,
+      buckets: this.#buckets,
+      reflected: this.#reflected,
+      missing: this.#missing,
+      late: this.#late,
+      slotArrivals: this.slotArrivals,
+      incomingSlots: this.incomingSlots,
+      sources: this.#sources,
+      sessions: this.#sessions,
+    };
   }
 
   replaceState(head: Buffer): Fingerprints {
