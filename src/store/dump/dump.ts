@@ -4,7 +4,7 @@
  *   dump = type u8 | value (`value-codec.ts`) | RDB version u16 | CRC-64 of all before it
  */
 import { ByteWriter, DecodeError } from '../../base/bytes.js';
-import { LEVEL_1_RDB_VERSION, LEVEL_1_TYPES } from '../legacy/level-1-dumps.js';
+import { LATEST_VERSION, LEVEL_1_TYPES } from '../legacy/level-1-dumps.js';
 import { ErrorReply } from '../reply.js';
 import { crc64 } from './crc64.js';
 import { DumpReader } from './dump-reader.js';
@@ -49,7 +49,7 @@ export function decodeDump(dump: Buffer, level = FULL_DUMPS_LEVEL): DumpedValue 
   if (dump.length < FOOTER_BYTES) return WRONG_FOOTER;
   const isStrict = level >= FULL_DUMPS_LEVEL;
   const version = dump.readUInt16LE(dump.length - FOOTER_BYTES);
-  if (isStrict ? !isKnownVersion(version) : version > LEVEL_1_RDB_VERSION) return WRONG_FOOTER;
+  if (isStrict ? !isKnownVersion(version) : version > LATEST_VERSION) return WRONG_FOOTER;
   if (!crc64(dump.subarray(0, -CHECKSUM_BYTES)).equals(dump.subarray(-CHECKSUM_BYTES))) return WRONG_FOOTER;
   try {
     const reader = new DumpReader(dump.subarray(0, -FOOTER_BYTES), isStrict);

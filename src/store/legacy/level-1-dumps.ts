@@ -4,7 +4,7 @@
  * Legacy: only entries of level 1 (Quoin 0.3) need this file. It can go when `LOWEST_LEVEL` rises above 1.
  */
 
-export const LEVEL_1_RDB_VERSION = 12;
+export const LATEST_VERSION = 12;
 
 const FORM = {
   string: 0,
