@@ -99,15 +99,8 @@ module.exports = {
       name: 'source-knows-no-tests',
       severity: 'error',
       comment:
-        'What ships imports nothing of simulator, benchmarks or tests; the command line loads the first two on demand.',
+        'What ships imports nothing of simulator, benchmarks or tests; the command line finds the first two by path.',
       from: { path: '^src/' },
-      to: { path: '^(sim|bench|test|examples|scripts)/', dynamic: false },
-    },
-    {
-      name: 'only-the-command-line-loads-tools',
-      severity: 'error',
-      comment: 'The dynamic imports of simulator and benchmarks are in the command line alone.',
-      from: { path: '^src/', pathNot: '^src/cli/' },
       to: { path: '^(sim|bench|test|examples|scripts)/' },
     },
     {
@@ -120,17 +113,8 @@ module.exports = {
     {
       name: 'no-cycles',
       severity: 'error',
-      comment:
-        'Two files that need each other to run are one file, or hide a third. Types may name each other: nothing of that is left at run time.',
+      comment: 'Two files that need each other, even for their types alone, are one file, or hide a third.',
       from: {},
-      to: { circular: true, viaOnly: { dependencyTypesNot: ['type-only'] } },
-    },
-    {
-      name: 'no-cycles-of-types-at-the-edge',
-      severity: 'error',
-      comment:
-        'What serves clients is read from the session up: there types do not name each other in a circle either.',
-      from: { path: '^src/(api|cli|client)/' },
       to: { circular: true },
     },
     {

@@ -2,8 +2,14 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { BucketHandle } from '../../src/client/bucket/bucket-handle.js';
 import { CallHost } from '../../src/embed/call-host.js';
-import { type Answered, type Call, CallWriter, type Packet, readAnswers } from '../../src/embed/packet.js';
-import type { Failure } from '../../src/embed/protocol.js';
+import {
+  type Answered,
+  type Call,
+  CallWriter,
+  type Failure,
+  type Packet,
+  readAnswers,
+} from '../../src/embed/packet.js';
 import { WorkerTransport } from '../../src/embed/worker-transport.js';
 import { PushReply } from '../../src/store/reply.js';
 import { FakeNode } from '../support/fake-node.js';

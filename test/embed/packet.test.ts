@@ -9,11 +9,11 @@ import {
   type Call,
   CallWriter,
   COMMANDS,
+  type Failure,
   type Packet,
   readAnswers,
   readCalls,
 } from '../../src/embed/packet.js';
-import type { Failure } from '../../src/embed/protocol.js';
 
 /** As another thread gets it. */
 const transferred = (packet: Packet): Packet => structuredClone(packet, { transfer: buffersOf(packet) });
