@@ -1,29 +1,30 @@
 /**
- * The node's side of the bucket handles: receives packets of calls, submits them, and sends the responses of each loop iteration
- * back as one packet.
+ * The node's side of the bucket handles. It decodes packets of calls, runs them through `api/operations`, and sends the responses
+ * of each loop iteration back as one packet.
  *
  * Invariants: every call is answered once; no error here reaches the node while it completes a request.
  */
-
-import { waitUntilReady as awaitTurn } from '../api/operations/blocking.js';
-import { pollChangedKeys as changedKeys } from '../api/operations/changed-keys.js';
+import { waitUntilReady } from '../api/operations/blocking.js';
+import { pollChangedKeys } from '../api/operations/changed-keys.js';
+import { parseCollectionCall, toPlainReply } from '../api/operations/collection-call.js';
+import { encodeCommit } from '../api/operations/commit.js';
+import { chooseQuorum } from '../api/operations/consistency.js';
+import { encodeExpiringIncrement, unwrapSum } from '../api/operations/counters.js';
 import {
-  parseCollectionCall as collectionCallOf,
-  toPlainReply as plainReplyOf,
-} from '../api/operations/collection-call.js';
-import { checkReplicaCount as refusalOfReplicas } from '../api/operations/consistency.js';
-import { encodeExpiringIncrement, unwrapSum as findSum } from '../api/operations/counters.js';
-import {
-  checkFencingSupport as refusalOfToken,
-  submitFenced as submitUnder,
-} from '../api/operations/fencing.js';
-import { toQuoinError as errorOfReply } from '../api/operations/gateway.js';
+  checkKey,
+  checkValue,
+  type EntryLimits,
+  type PreparedCommand,
+  requireBucket,
+  startCommand,
+  toQuoinError,
+  validateCommand,
+} from '../api/operations/gateway.js';
 import { LockQueue } from '../api/operations/locks.js';
-import { EventStream, pollEvents as eventsOnce } from '../api/operations/watch.js';
-import type { QuorumChoice, Request } from '../replication/request.js';
-import type { NodeConfiguration } from '../server/configuration/types.js';
+import { EventStream, pollEvents } from '../api/operations/watch.js';
 import type { NodeServer } from '../server/types.js';
 import type { WatchEvent } from '../server/watches/watch.js';
+import { quoinExec } from '../store/commands/quoin-exec.js';
 import { registeredCommand } from '../store/registry.js';
 import { ErrorReply, type Reply } from '../store/reply.js';
 import type { BucketDescription } from '../store/types.js';
@@ -44,25 +45,14 @@ import {
   WATCH,
   WRITE_COLLECTION,
 } from './packet.js';
-import { stepsIn, transactionOf } from './transaction-steps.js';
-
-type Limits = Pick<NodeConfiguration['limits'], 'maxKeyBytes' | 'maxValueBytes'>;
+import { decodeSteps } from './transaction-steps.js';
 
 function answeredOf(reply: Reply): Answered | ErrorReply {
   try {
-    return reply instanceof ErrorReply ? reply : plainReplyOf(reply);
+    return reply instanceof ErrorReply ? reply : toPlainReply(reply);
   } catch (error) {
     return ErrorReply.from(error);
   }
-}
-
-/** Checks `r` and `w` by the same rules as the HTTP server. */
-function refusalOfChoice(
-  quorum: QuorumChoice | undefined,
-  bucket: BucketDescription,
-): ErrorReply | undefined {
-  const refusal = refusalOfReplicas('r', quorum?.r, bucket) ?? refusalOfReplicas('w', quorum?.w, bucket);
-  return refusal === undefined ? undefined : ErrorReply.of('WRONG_ARGUMENTS', refusal);
 }
 
 const RESET = Buffer.from('reset');
@@ -91,16 +81,50 @@ function fencedCall({ args, ...call }: Call): [call: Call, token: number] {
   return [{ ...call, command: command!.toString('latin1') as CommandName, args: rest }, Number(token)];
 }
 
+/** Returns the store command for a call. Throws `QuoinError` if the call is invalid. */
+function decodeCommand(
+  { command, args }: Call,
+  token: number | undefined,
+  bucket: BucketDescription,
+  limits: EntryLimits,
+): PreparedCommand {
+  switch (command) {
+    case READ_COLLECTION:
+    case WRITE_COLLECTION:
+      return parseCollectionCall(args, { bucket, token, limits });
+    case INCREMENT_WITH_TTL: {
+      const [key, by, ttlMs] = args as [Buffer, Buffer, Buffer];
+      return prepareCommand(
+        'quoin.exec',
+        encodeExpiringIncrement(bucket, [checkKey(limits, key), by], ttlMs, token),
+      );
+    }
+    case 'quoin.exec':
+      return prepareCommand('quoin.exec', encodeCommit(bucket, decodeSteps(args, limits), { token }));
+    default:
+      if (command !== 'quoin.list' && command !== 'quoin.range') checkKey(limits, args[0]!);
+      if (command === 'quoin.put') checkValue(limits, args[1]!);
+      return prepareCommand(command, args);
+  }
+}
+
+function prepareCommand(name: CommandName, args: readonly Buffer[] | ErrorReply): PreparedCommand {
+  if (args instanceof ErrorReply) throw toQuoinError(args);
+  const command = { definition: registeredCommand(name), args };
+  validateCommand(command);
+  return command;
+}
+
 export class CallHost {
   readonly #node: NodeServer;
   readonly #locks: LockQueue;
-  readonly #limits: Limits;
+  readonly #limits: EntryLimits;
   readonly #send: (packet: Packet) => void;
   readonly #answers = new AnswerWriter();
   /** One for each call that waits for a lock, an element or a change. */
   readonly #waits = new Set<AbortController>();
 
-  constructor(node: NodeServer, limits: Limits, send: (packet: Packet) => void) {
+  constructor(node: NodeServer, limits: EntryLimits, send: (packet: Packet) => void) {
     this.#node = node;
     this.#locks = new LockQueue(node);
     this.#limits = limits;
@@ -133,23 +157,20 @@ export class CallHost {
   }
 
   #carryOut(call: Call): void {
-    const bucket = this.#node.data.bucketByName(call.bucket);
-    if (bucket === undefined) {
-      this.#complete(call.id, this.#unknownBucket(call.bucket));
+    let bucket: BucketDescription;
+    try {
+      bucket = requireBucket({ node: this.#node }, call.bucket);
+    } catch (error) {
+      this.#fail(call.id, error);
       return;
     }
     const answering = this.#answerLater(call, bucket);
-    if (answering !== undefined) {
+    if (answering !== undefined)
       answering.then(
-        (answered) => {
-          if (this.#answers.empty) setImmediate(() => this.flush());
-          this.#answers.value(call.id, answered);
-        },
-        (error: unknown) => this.#complete(call.id, ErrorReply.from(error)),
+        (answered) => this.#complete(call.id, answered),
+        (error: unknown) => this.#fail(call.id, error),
       );
-      return;
-    }
-    if (call.command === FENCED) this.#submit(...fencedCall(call), bucket);
+    else if (call.command === FENCED) this.#submit(...fencedCall(call), bucket);
     else this.#submit(call, undefined, bucket);
   }
 
@@ -172,9 +193,11 @@ export class CallHost {
   }
 
   async #awaitTurn({ args }: Call, bucket: BucketDescription): Promise<Answered> {
-    const call = collectionCallOf(args.slice(1), { bucket, token: undefined, limits: this.#limits });
+    const call = parseCollectionCall(args.slice(1), { bucket, token: undefined, limits: this.#limits });
     const waitMs = Number(args[0]);
-    return Number(await this.#waiting((signal) => awaitTurn(this.#node, { bucket, call, waitMs, signal })));
+    return Number(
+      await this.#waiting((signal) => waitUntilReady(this.#node, { bucket, call, waitMs, signal })),
+    );
   }
 
   async #takePlace({ args }: Call, bucket: BucketDescription): Promise<Answered> {
@@ -188,50 +211,23 @@ export class CallHost {
     return (await this.#locks.leave(bucket, Buffer.from(args[0]!), Number(args[1]))) ? 1 : 0;
   }
 
-  /** `token` is the fencing token of a lock that must be held. */
+  /** Submits without a promise, so that the response leaves at the end of the loop iteration that completes it. */
   #submit(call: Call, token: number | undefined, bucket: BucketDescription): void {
-    const command = this.#commandOf(call, token, bucket);
-    if (command instanceof ErrorReply) {
-      this.#complete(call.id, command);
+    let command: PreparedCommand;
+    let quorum: Call['quorum'];
+    try {
+      command = decodeCommand(call, token, bucket, this.#limits);
+      quorum = chooseQuorum(bucket, call.quorum?.r, call.quorum?.w);
+    } catch (error) {
+      this.#fail(call.id, error);
       return;
     }
-    const { definition, args } = command;
-    const isExpiring = call.command === INCREMENT_WITH_TTL;
     // A transaction has the token in its arguments.
-    submitUnder(this.#node, call.command === 'quoin.exec' || isExpiring ? undefined : token, {
-      definition,
-      bucket,
-      args,
-      consistency: 'linearizable',
-      ordered: false,
-      session: undefined,
-      quorum: call.quorum,
-      completion: { complete: (reply) => this.#complete(call.id, isExpiring ? findSum(reply) : reply) },
+    const options = { quorum, token: command.definition === quoinExec ? undefined : token };
+    startCommand(this.#node, bucket, command, options, {
+      complete: (reply) =>
+        this.#complete(call.id, call.command === INCREMENT_WITH_TTL ? unwrapSum(reply) : reply),
     });
-  }
-
-  /** Returns the command for the store, or the error that rejects it. */
-  #commandOf(
-    call: Call,
-    token: number | undefined,
-    bucket: BucketDescription,
-  ): Pick<Request, 'definition' | 'args'> | ErrorReply {
-    if (call.command === READ_COLLECTION || call.command === WRITE_COLLECTION) {
-      try {
-        return collectionCallOf(call.args, { bucket, token, limits: this.#limits });
-      } catch (error) {
-        return ErrorReply.from(error);
-      }
-    }
-    if (call.command === INCREMENT_WITH_TTL) {
-      const [key, by, ttlMs] = call.args as [Buffer, Buffer, Buffer];
-      const args = this.#tooLarge(key, undefined) ?? encodeExpiringIncrement(bucket, [key, by], ttlMs, token);
-      return args instanceof ErrorReply ? args : { definition: registeredCommand('quoin.exec'), args };
-    }
-    const definition = registeredCommand(call.command);
-    const args = this.#argumentsOf(call, token, bucket);
-    if (args instanceof ErrorReply) return args;
-    return definition.validate?.(args) ?? refusalOfChoice(call.quorum, bucket) ?? { definition, args };
   }
 
   async #watch({ args }: Call, bucket: BucketDescription): Promise<Answered> {
@@ -241,7 +237,7 @@ export class CallHost {
     const { events, position: reached } = await this.#waiting((signal) => {
       // A watch that has not begun has no position to return, so it is not aborted.
       if (position !== undefined) signal.addEventListener('abort', () => stream.close());
-      return eventsOnce(stream, Number(waitMs), position === undefined);
+      return pollEvents(stream, Number(waitMs), position === undefined);
     });
     const changes = events.flatMap((event) => answeredChanges(event, Buffer.from(stream.textOf(event))));
     return [Buffer.from(reached), changes];
@@ -250,62 +246,20 @@ export class CallHost {
   async #changedKeys({ args }: Call, bucket: BucketDescription): Promise<Answered> {
     const after = positionIn(args[0]!);
     const stream = new EventStream(this.#node, { bucket, prefix: NOTHING, after });
-    const { keys, position, isComplete, isReset } = await changedKeys(stream, after, Number(args[1]));
+    const { keys, position, isComplete, isReset } = await pollChangedKeys(stream, after, Number(args[1]));
     const answered = keys.map(({ key, version }) => [key, version]);
     return [answered, Buffer.from(position), Number(isComplete), Number(isReset)];
-  }
-
-  #unknownBucket(name: string): ErrorReply {
-    const { phase, reason } = this.#node.status.state();
-    switch (phase) {
-      case 'serving':
-        return ErrorReply.of('UNKNOWN_BUCKET', `no bucket '${name}'`);
-      case 'starting':
-        return ErrorReply.of('STARTING', reason);
-      case 'stopping':
-        return ErrorReply.of('SHUTTING_DOWN', reason);
-      case 'failed':
-        return ErrorReply.of('SYNC_FAILED', reason);
-    }
-  }
-
-  /** Returns the arguments for the store, or the error that rejects them. */
-  #argumentsOf(
-    { command, args }: Call,
-    token: number | undefined,
-    bucket: BucketDescription,
-  ): readonly Buffer[] | ErrorReply {
-    if (command === 'quoin.list' || command === 'quoin.range') return args;
-    if (command !== 'quoin.exec')
-      return this.#tooLarge(args[0], command === 'quoin.put' ? args[1] : undefined) ?? args;
-    const steps = stepsIn(args);
-    for (const { key, write } of steps) {
-      const refusal = this.#tooLarge(key, typeof write === 'object' ? write.value : undefined);
-      if (refusal !== undefined) return refusal;
-    }
-    return (token === undefined ? undefined : refusalOfToken(bucket)) ?? transactionOf(steps, bucket, token);
-  }
-
-  #tooLarge(key: Buffer | undefined, value: Buffer | undefined): ErrorReply | undefined {
-    const { maxKeyBytes, maxValueBytes } = this.#limits;
-    if (key !== undefined && key.length > maxKeyBytes)
-      return ErrorReply.of(
-        'KEY_TOO_LARGE',
-        `the key has ${key.length} bytes, at most ${maxKeyBytes} are allowed`,
-      );
-    if (value !== undefined && value.length > maxValueBytes)
-      return ErrorReply.of(
-        'VALUE_TOO_LARGE',
-        `the value has ${value.length} bytes, at most ${maxValueBytes} are allowed`,
-      );
-    return undefined;
   }
 
   #complete(id: number, reply: Reply): void {
     // Most responses are flushed at the end of the node's loop iteration, before this callback runs.
     if (this.#answers.empty) setImmediate(() => this.flush());
     const answered = answeredOf(reply);
-    if (answered instanceof ErrorReply) this.#answers.error(id, errorOfReply(answered));
+    if (answered instanceof ErrorReply) this.#answers.error(id, toQuoinError(answered));
     else this.#answers.value(id, answered);
+  }
+
+  #fail(id: number, error: unknown): void {
+    this.#complete(id, ErrorReply.from(error));
   }
 }

@@ -10,20 +10,21 @@ import type { ChannelPlaces } from '../client/channels/connector.js';
 import { logIn } from '../client/transport/login.js';
 import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
-import type { EmbeddedNode } from './embedded-node.js';
+
+interface LocalNode {
+  readonly running: boolean;
+  readonly dataDir: string;
+}
 
 /** The timeout for connecting, and for each reply. */
 const SILENCE_MS = 4000;
 
 export class EmbeddedPlaces implements ChannelPlaces {
-  readonly #nodes: readonly Pick<EmbeddedNode, 'running' | 'dataDir'>[];
+  readonly #nodes: readonly LocalNode[];
   readonly #security: NodeConfiguration['security'];
 
   /** `security` is the security configuration that all the nodes share. */
-  constructor(
-    nodes: readonly Pick<EmbeddedNode, 'running' | 'dataDir'>[],
-    security: NodeConfiguration['security'],
-  ) {
+  constructor(nodes: readonly LocalNode[], security: NodeConfiguration['security']) {
     this.#nodes = nodes;
     this.#security = security;
   }

@@ -20,6 +20,9 @@ import type { ChangedKeys } from '../client/near-cache/changed-keys.js';
 import { unlessAborted } from '../client/signals.js';
 import { type ApplicationClock, SYSTEM_CLOCK } from '../client/timers.js';
 import type { QuorumChoice } from '../replication/request.js';
+import { encodeDeleteArguments } from '../store/commands/quoin-delete.js';
+import { encodePutArguments } from '../store/commands/quoin-put.js';
+import { encodeCondition } from '../store/condition.js';
 import { rangeAnswerOf, rangeArguments } from '../store/range-query.js';
 import {
   type Answered,
@@ -34,7 +37,6 @@ import {
   WATCH,
   WRITE_COLLECTION,
 } from './packet.js';
-import { argumentsOfStep } from './transaction-steps.js';
 
 /** Sends a command to the node; rejects with `QuoinError`. */
 export type Caller = (
@@ -44,12 +46,9 @@ export type Caller = (
   quorum?: QuorumChoice,
 ) => Promise<Answered>;
 
-const ANY = Buffer.from('any');
 const FIRST_CURSOR = '0';
 const NOTHING = Buffer.alloc(0);
 const NEVER = new AbortController().signal;
-/** The TTL argument that selects the bucket's default. */
-const OWN_TTL = -1;
 
 function bytesOf(answered: Answered | undefined): Buffer {
   invariant(Buffer.isBuffer(answered), 'the node did not answer with bytes');
@@ -85,6 +84,15 @@ function encodeText(value: string | number): Buffer {
   return Buffer.from(String(value));
 }
 
+/** `transaction-steps.ts` describes the format. */
+function argumentsOfStep({ key, expected, write }: TransactionStep): Buffer[] {
+  const condition = Buffer.from(String(expected ?? ''));
+  if (write === undefined) return [key, condition, NOTHING, NOTHING];
+  if (write === 'delete') return [key, condition, Buffer.from(write), NOTHING];
+  const { ttlMs, value } = write;
+  return [key, condition, Buffer.from(ttlMs === undefined ? 'put' : `put ${ttlMs}`), value];
+}
+
 function decodeEntry(reply: Answered): Entry | undefined {
   if (reply === null) return undefined;
   const [value, version, expiresAtMs] = listOf(reply);
@@ -106,12 +114,17 @@ const KEY_COMMANDS: { readonly [Name in KeyCallName]: KeyCommand<Name> } = {
   getEntry: { encode: (key) => ['quoin.get', [key]], decode: decodeEntry },
   has: { encode: (key) => ['exists', [key]], decode: (reply) => reply === 1 },
   set: {
-    encode: (key, { value, ttlMs = OWN_TTL, expected }) => [
+    encode: (key, { value, ttlMs, expected }) => [
       'quoin.put',
-      [key, toBuffer(value), encodeText(ttlMs), expected === undefined ? ANY : encodeText(expected)],
+      encodePutArguments(
+        key,
+        toBuffer(value),
+        ttlMs === undefined ? undefined : encodeText(ttlMs),
+        encodeCondition(expected ?? 'any'),
+      ),
     ],
   },
-  delete: { encode: (key) => ['quoin.delete', [key, ANY]], decode: (reply) => reply === 1 },
+  delete: { encode: (key) => ['quoin.delete', encodeDeleteArguments(key)], decode: (reply) => reply === 1 },
   increment: {
     encode: (key, { by, ttlMs }) =>
       ttlMs === undefined

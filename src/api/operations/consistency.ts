@@ -7,7 +7,7 @@ import type { BucketDescription } from '../../store/types.js';
 import { toQuoinError } from './gateway.js';
 
 /** Returns an error message if `replicas` is not a valid r or w for the request, or undefined if it is valid or absent. */
-export function checkReplicaCount(
+function checkReplicaCount(
   name: 'r' | 'w',
   replicas: number | undefined,
   bucket: BucketDescription,
