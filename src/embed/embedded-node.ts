@@ -38,10 +38,11 @@ import {
   buffersOf,
   CallWriter,
   type CommandName,
+  type Failure,
   isWrite,
   readAnswers,
 } from './packet.js';
-import type { Failure, FromWorker, NodeRequest, ToWorker, WorkerStart } from './protocol.js';
+import type { FromWorker, NodeRequest, ToWorker, WorkerStart } from './protocol.js';
 import type { NodeAddresses } from './serve.js';
 import { startWorker } from './start-worker.js';
 import type { TemporaryDirectory } from './temporary-directory.js';

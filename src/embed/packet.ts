@@ -16,7 +16,6 @@ import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
 import { ERRORS, type ErrorCode } from '../base/errors.js';
 import type { PlainReply } from '../base/plain-reply.js';
 import type { QuorumChoice } from '../replication/request.js';
-import type { Failure } from './protocol.js';
 
 /** Parts of at least this size are sent as buffers of their own. */
 const ATTACHED_BYTES = 32 * 1024;
@@ -78,6 +77,12 @@ const READS: ReadonlySet<CommandName> = new Set([
 
 export function isWrite(command: CommandName): boolean {
   return !READS.has(command);
+}
+
+export interface Failure {
+  readonly code: ErrorCode;
+  readonly message: string;
+  readonly remedy?: string | undefined;
 }
 
 export interface Packet {

@@ -2,10 +2,9 @@
  * The messages between the application's thread and the node's: packets of calls in one direction, packets of answers in the
  * other (see `packet.ts`), one of each per loop iteration, and a few messages about the node's state.
  */
-import type { ErrorCode } from '../base/errors.js';
 import type { LogFields } from '../base/logger.js';
 import type { LogLevel, NodeConfiguration } from '../server/configuration/types.js';
-import type { Packet } from './packet.js';
+import type { Failure, Packet } from './packet.js';
 import type { NodeAddresses } from './serve.js';
 
 /** The settings with which the node's thread starts. */
@@ -15,12 +14,6 @@ export interface WorkerStart {
   readonly logLevel: LogLevel;
   /** The names of the buckets that the application has listed. The node creates the missing ones before it is ready. */
   readonly wantedBuckets?: readonly string[] | undefined;
-}
-
-export interface Failure {
-  readonly code: ErrorCode;
-  readonly message: string;
-  readonly remedy?: string | undefined;
 }
 
 /** A request about the cluster. The reply to `leave` comes when the removal is decided. */

@@ -1,6 +1,6 @@
 /** The messages between a test and the thread that runs all its nodes. */
-import type { Packet } from '../embed/packet.js';
-import type { Failure, FromWorker } from '../embed/protocol.js';
+import type { Failure, Packet } from '../embed/packet.js';
+import type { FromWorker } from '../embed/protocol.js';
 import type { LogLevel } from '../server/configuration/types.js';
 
 export interface TestStart {
