@@ -70,7 +70,7 @@ describe.each([
 
   test('puts with a time to live and on a condition', async () => {
     await call('put', 'a', '1', '--ttl', '90s');
-    const expiresAtMs = node.store.keyspaces.get(0)?.get(Buffer.from('a'))?.expiresAtMs ?? 0;
+    const expiresAtMs = node.store.keyspace().get(Buffer.from('a'))?.expiresAtMs ?? 0;
     expect(expiresAtMs).toBeGreaterThan(Date.now());
     expectFailure(await call('put', 'a', '2', '--if-absent'), 1, 'CONDITION_FAILED');
     expectFailure(await call('put', 'b', '2', '--if-present'), 1, 'CONDITION_FAILED');
@@ -203,8 +203,8 @@ describe('where only the Redis ports can be reached', () => {
       const addresses = servers.map(({ address }) => address);
       setAddresses(nodes, addresses, [http.address, http.address, http.address]);
       await call('put', 'a', 'mine');
-      expect(nodes[0]!.store.keyspaces.get(0)?.get(Buffer.from('a'))?.value.toString()).toBe('mine');
-      expect(other.store.keyspaces.get(0)?.get(Buffer.from('a'))).toBeUndefined();
+      expect(nodes[0]!.store.keyspace().get(Buffer.from('a'))?.value.toString()).toBe('mine');
+      expect(other.store.keyspace().get(Buffer.from('a'))).toBeUndefined();
       const refused = await call('bucket', 'list');
       expectFailure(refused, 1, 'UNREACHABLE');
       expect(refused.err).toContain('name it with --http');

@@ -16,7 +16,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     eventual = open.bucket('eventual');
   });
   afterAll(() => open.close());
-  beforeEach(() => open.nodes[0]!.store.keyspaces.get(0)?.clear());
+  beforeEach(() => open.nodes[0]!.store.keyspace().clear());
 
   test('counts, from 0 on, and loses no increment', async () => {
     expect(await bucket.increment('visits')).toBe(1);

@@ -34,7 +34,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
 
   beforeEach(() => {
     bucket = open.bucket();
-    open.nodes[0]!.store.keyspaces.get(0)?.clear();
+    open.nodes[0]!.store.keyspace().clear();
     for (const node of open.nodes) {
       node.recording = true;
       node.requests.length = 0;

@@ -18,7 +18,7 @@ async function lossOf({ signal }: HeldLock): Promise<unknown> {
   return (signal.reason as { readonly code?: unknown }).code;
 }
 
-const keys = () => open.nodes[0]!.store.keyspaces.get(0)!;
+const keys = () => open.nodes[0]!.store.keyspace();
 const isFree = () => keys().keyCount() === 0;
 
 describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bucket over %s', (way) => {

@@ -16,7 +16,8 @@ import type { HandleOptions } from '../../src/client/near-cache/options.js';
 import { CallHost } from '../../src/embed/call-host.js';
 import { type Answered, CallWriter, readAnswers } from '../../src/embed/packet.js';
 import { type Caller, WorkerTransport } from '../../src/embed/worker-transport.js';
-import { createFakeCluster, type FakeNode, type FakeStore, setAddresses } from './fake-node.js';
+import { createFakeCluster, type FakeNode, setAddresses } from './fake-node.js';
+import type { FakeStore } from './fake-store.js';
 
 export const WAYS = ['HTTP', 'the Redis protocol', 'a proxy', 'an embedded node'] as const;
 export type Way = (typeof WAYS)[number];

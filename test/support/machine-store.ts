@@ -3,7 +3,7 @@ import type { Request } from '../../src/replication/request.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import { replicationOf } from '../../src/store/replication/index.js';
 import type { Reply } from '../../src/store/reply.js';
-import { FakeStore } from './fake-node.js';
+import { FakeStore } from './fake-store.js';
 import { TestMachine } from './test-machine.js';
 
 export class MachineStore extends FakeStore {

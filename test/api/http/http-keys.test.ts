@@ -63,7 +63,7 @@ describe('a key', () => {
           expect((await rawPath('PUT', path, Buffer.from(valueBytes))).status).toBe(204);
           const got = await rawPath('GET', path);
           expect([got.status, got.body]).toEqual([200, Buffer.from(valueBytes)]);
-          const stored = node.store.keyspaces.get(0)?.get(Buffer.from(keyBytes));
+          const stored = node.store.keyspace().get(Buffer.from(keyBytes));
           expect(stored?.value).toEqual(Buffer.from(valueBytes));
         },
       ),
@@ -73,7 +73,7 @@ describe('a key', () => {
 
   test('may hold slashes, percent signs and plus signs', async () => {
     await rawPath('PUT', '/v1/kv/default/a/b%2Fc+d%25', Buffer.from('x'));
-    expect(node.store.keyspaces.get(0)?.get(Buffer.from('a/b/c+d%'))?.value.toString()).toBe('x');
+    expect(node.store.keyspace().get(Buffer.from('a/b/c+d%'))?.value.toString()).toBe('x');
   });
 
   test('that is not percent-encoded correctly is refused', async () => {
@@ -317,7 +317,7 @@ describe('a key that another node leads', () => {
 
   test('is asked for at the node that leads it in its bucket', async () => {
     node.nodes = [describeNode('n1'), describeNode('n2', '127.0.0.1:1', 'n2.example:8001')];
-    node.leadersOfBuckets.set('default', 'n2');
+    node.data.locate = (_slot, bucket) => ({ group: 1, leader: bucket?.name === 'default' ? 'n2' : 'n1' });
     expect((await call('GET', path.replace('ttl=1h&', ''), { redirect: 'manual' })).status).toBe(307);
   });
 

@@ -16,7 +16,7 @@ import {
 openServerForEachTest();
 
 const stored = (key: string): string | undefined =>
-  node.store.keyspaces.get(0)?.get(Buffer.from(key))?.value.toString();
+  node.store.keyspace().get(Buffer.from(key))?.value.toString();
 
 describe('the target of a request', () => {
   test.each([

@@ -10,8 +10,8 @@ interface Place {
 openServerForEachTest();
 beforeEach(() => {
   const bucket = { ...node.store.bucket('default'), slot: 77 };
-  node.store.buckets = [bucket];
-  node.store.keyspaces.get(bucket.id)!.bucket = bucket;
+  node.store.drop('default');
+  node.store.add(bucket);
 });
 
 async function take(query: string): Promise<Place> {

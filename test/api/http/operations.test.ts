@@ -18,7 +18,7 @@ async function post(body: unknown, headers: Record<string, string> = {}): Promis
 }
 
 const stored = (key: string): string | undefined =>
-  node.store.keyspaces.get(0)?.get(Buffer.from(key))?.value.toString();
+  node.store.keyspace().get(Buffer.from(key))?.value.toString();
 
 describe('a posted list of operations', () => {
   test('is carried out as one, and answered one by one', async () => {

@@ -512,7 +512,7 @@ describe('SLOWLOG, LATENCY, DEBUG', () => {
 describe('WAIT, ROLE, MEMORY, ACL, SHUTDOWN', () => {
   it('WAIT asks the node once earlier writes are answered', async () => {
     const { node, connect } = await openServer();
-    node.replicasReached = 2;
+    node.data.waitForReplicas = async () => 2;
     node.holding = true;
     const client = await connect();
     client.write(Buffer.concat([encodeCommand('SET', 'a', '1'), encodeCommand('WAIT', '2', '1000')]));

@@ -13,7 +13,7 @@ let node: FakeNode;
 let port: number;
 let token: number;
 const bucket = () => node.data.bucketByName('default')!;
-const isFree = () => node.store.keyspaces.get(0)?.keyCount() === 0;
+const isFree = () => node.store.keyspace().keyCount() === 0;
 
 beforeEach(async () => {
   const server = await openServer();

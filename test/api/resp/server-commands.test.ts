@@ -212,11 +212,13 @@ it('a transaction flushes a bucket whose keys live together, and no other', asyn
   const client = await connect();
   expect((await run(client, 'MULTI', 'FLUSHDB', 'DISCARD'))[1]).toBeInstanceOf(RespError);
   const together = { ...node.data.bucketById(0)!, slot: 0 };
-  node.data.bucketById = () => together;
+  node.store.drop('default');
+  node.store.add(together);
   expect((await run(client, 'MULTI', 'FLUSHDB', 'DISCARD'))[1]).toMatchObject({
     message: expect.stringContaining('needs level 2'),
   });
   Object.assign(node.status.level, { inUse: 2 });
+  node.store.level = 2;
   await run(client, 'SET a 1', 'MULTI', 'SET b 1', 'FLUSHDB', 'SET c 1');
   expect(await run(client, 'EXEC', 'KEYS *')).toEqual([['OK', 'OK', 'OK'], ['c']]);
 });

@@ -130,6 +130,7 @@ describe('a client that keeps keys', () => {
   it('forgets everything when all keys are removed, or changes may have been missed', async () => {
     const server = await openServer();
     const [client, writer] = await openPair(server);
+    await writer.command('SET', 'b', '1');
     await client.command('GET', 'a');
     await writer.command('FLUSHDB');
     expect(await client.next()).toEqual(FORGET_ALL);

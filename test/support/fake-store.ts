@@ -1,0 +1,168 @@
+/**
+ * The buckets, keys and users that the fake nodes of one cluster share. Commands run at once on the real key spaces, without a
+ * log or sessions. Versions count the writes from 1.
+ */
+
+import type { UserDescription } from '../../src/access/user.js';
+import { invariant, QuoinError } from '../../src/base/errors.js';
+import { isOfElements, placesOf } from '../../src/base/key-places.js';
+import { FIRST_LEVEL } from '../../src/base/levels.js';
+import { SLOT_COUNT, TOKEN_END } from '../../src/base/slots.js';
+import { bucketFrom, changedBucket, isRefusal } from '../../src/cluster/bucket-policy.js';
+import type { BucketChanges, BucketSpecification } from '../../src/cluster/map.js';
+import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
+import type { Engine } from '../../src/engine/types.js';
+import type { Request } from '../../src/replication/request.js';
+import type { Change } from '../../src/store/change.js';
+import { slotOfKeys } from '../../src/store/command-keys.js';
+import { CommandRunner } from '../../src/store/command-runner.js';
+import { readPresentRecords } from '../../src/store/feed/present-records.js';
+import type { BucketKeySpace } from '../../src/store/key-space.js';
+import { NO_TOKEN } from '../../src/store/keys-ahead.js';
+import { OpenBuckets } from '../../src/store/open-buckets.js';
+import { refusalOf } from '../../src/store/quorum/commands.js';
+import { RecordCopies } from '../../src/store/record-copies.js';
+import { RemovedVersions } from '../../src/store/removed-versions.js';
+import { replicationOf } from '../../src/store/replication/index.js';
+import type { PolicyRefusal } from '../../src/store/replication/kind.js';
+import { ErrorReply, type Reply } from '../../src/store/reply.js';
+import { Scripts } from '../../src/store/scripts/scripts.js';
+import { ScriptSources } from '../../src/store/scripts/sources.js';
+import { SlotSet } from '../../src/store/slot-ranges.js';
+import type { BucketDescription } from '../../src/store/types.js';
+import { FakeChanges } from './fake-changes.js';
+import { TestEngines } from './reference-engine.js';
+
+/** The number of members of each group, against which the policies of buckets are checked. */
+const GROUP_SIZE = 3;
+const EVERY_SLOT = new Uint8Array(SLOT_COUNT).fill(1);
+
+/** What eventual buckets refuse. */
+function readsBeforeItWrites({ definition, args }: Request): boolean {
+  if (definition.name === 'quoin.put') return args[3]?.toString() !== 'any';
+  return definition.inEventualBuckets === 'read-modify-write';
+}
+
+function allowed(outcome: BucketDescription | PolicyRefusal): BucketDescription {
+  if (isRefusal(outcome)) throw new QuoinError(outcome.code, outcome.message);
+  return outcome;
+}
+
+function openEngine(bucket: BucketDescription): Engine {
+  return isOfElements(bucket.id) ? new TestEngines().open(bucket) : new MemoryEngine(placesOf(bucket));
+}
+
+/** A real node's router takes a scan from one run of slots to the next. Here there is none, so a scan covers all runs itself. */
+class JoinedSlots extends SlotSet {
+  override endOfRun(): number {
+    return TOKEN_END;
+  }
+}
+
+export class FakeStore {
+  buckets: BucketDescription[] = [];
+  /** The version of the last write. */
+  version = 0;
+  /** The level at which commands run. */
+  level = FIRST_LEVEL;
+  epoch = 1;
+  nextBucketId = 0;
+  users: readonly UserDescription[] | undefined;
+  readonly changes = new FakeChanges(this);
+  /** The store's wall clock; a test may replace it. */
+  nowMs: () => number = () => Date.now();
+  readonly #slots = new JoinedSlots([{ first: 0, last: SLOT_COUNT - 1 }]);
+  readonly #scripts = new Scripts(new ScriptSources(() => false));
+  readonly #runner = new CommandRunner({
+    bucketOpened: () => {},
+    isAlone: () => true,
+    noteRemoval: () => {},
+  });
+  readonly #open = new OpenBuckets({
+    group: 1,
+    slots: this.#slots,
+    engines: { open: openEngine, has: () => false },
+    control: this.#runner.control,
+    scripts: this.#scripts,
+    isReflected: () => false,
+    removed: new RemovedVersions(() => this.version),
+    copies: new RecordCopies(),
+    feed: this.changes.feed,
+    heldSlots: () => [],
+  });
+
+  constructor() {
+    this.#runner.runIn(this.#open);
+    this.create({ name: 'default', replication: 'raft', engine: 'memory', ttlMs: 0 });
+  }
+
+  create(specification: BucketSpecification): BucketDescription {
+    if (this.buckets.some((bucket) => bucket.name === specification.name))
+      throw new QuoinError('BUCKET_EXISTS', `bucket '${specification.name}' exists`);
+    return this.add(allowed(bucketFrom(this.nextBucketId++, specification, GROUP_SIZE)));
+  }
+
+  /** Adds a bucket without checking its description. */
+  add(bucket: BucketDescription): BucketDescription {
+    this.buckets = [...this.buckets, bucket];
+    this.#open.open(bucket);
+    this.epoch++;
+    return bucket;
+  }
+
+  update(name: string, changes: BucketChanges): BucketDescription {
+    const bucket = allowed(changedBucket(this.bucket(name), changes, GROUP_SIZE));
+    this.buckets = this.buckets.map((one) => (one.id === bucket.id ? bucket : one));
+    this.#open.open(bucket);
+    this.epoch++;
+    return bucket;
+  }
+
+  drop(name: string): void {
+    const { id } = this.bucket(name);
+    this.buckets = this.buckets.filter((bucket) => bucket.id !== id);
+    this.#open.drop(id);
+    this.epoch++;
+  }
+
+  bucket(name: string): BucketDescription {
+    const found = this.buckets.find((bucket) => bucket.name === name);
+    if (found === undefined) throw new QuoinError('UNKNOWN_BUCKET', `no bucket '${name}'`);
+    return found;
+  }
+
+  /** Returns the keys of a bucket at the current time. The default bucket has id 0. */
+  keyspace(bucketId = 0): BucketKeySpace {
+    const keyspace = this.#open.get(bucketId)?.keyspace;
+    invariant(keyspace !== undefined, `bucket ${bucketId} exists`);
+    const nowMs = this.nowMs();
+    keyspace.prepare(this.version, nowMs, nowMs, true);
+    return keyspace;
+  }
+
+  presentRecords(bucketId: number): readonly Change[] {
+    const keyspace = this.#open.has(bucketId) ? this.keyspace(bucketId) : undefined;
+    const maxBytes = Number.POSITIVE_INFINITY;
+    return readPresentRecords({ keyspace, fromToken: 0, maxBytes, isReadable: () => true })?.records ?? [];
+  }
+
+  /** A request for some groups sees only the slots that `slotOwners` gives to them. */
+  execute(request: Request, slotOwners: Uint16Array): Reply {
+    const { bucket, definition, args, groups } = request;
+    if (!this.#open.has(bucket.id)) return ErrorReply.of('UNKNOWN_BUCKET', `no such bucket '${bucket.name}'`);
+    if (!replicationOf(bucket).linearizable && readsBeforeItWrites(request))
+      return refusalOf(definition, bucket);
+    const runner = this.#runner;
+    runner.version = this.version + 1;
+    if (definition.isWrite) this.version++;
+    runner.level = this.level;
+    runner.logTimeMs = this.nowMs();
+    runner.slot = slotOfKeys(this.#open.placesOf(bucket.id), definition, args);
+    this.#scripts.follow(definition, args, 0);
+    if (groups !== undefined)
+      this.#slots.replace(Uint8Array.from(slotOwners, (id) => Number(groups.has(id))));
+    const reply = runner.run(bucket.id, definition, args, NO_TOKEN, !definition.isWrite);
+    if (groups !== undefined) this.#slots.replace(EVERY_SLOT);
+    return definition.merge === undefined ? reply : definition.merge([reply], args);
+  }
+}
