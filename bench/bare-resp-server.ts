@@ -1,7 +1,7 @@
 /**
  * The baseline: the minimum that a RESP server in Node.js must do. It handles GET and SET with a Map, parses requests in place,
- * and writes once for each connection and turn. It has no cluster, no log and no limits. The difference to this server is the
- * cost of Quoin.
+ * and writes once for each connection and loop iteration. It has no cluster, no log and no limits. The difference to this server
+ * is the cost of Quoin.
  *
  * The server accepts well-formed arrays of bulk strings from benchmark clients, and closes the connection on any other input.
  *

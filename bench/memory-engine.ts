@@ -110,7 +110,7 @@ async function measureEngine(name: string, keys: number, create: () => Subject):
     `${name} ${((after - before) / engine.keyCount()).toFixed(1)} bytes of RSS per key (${held.toFixed(1)} accounted for)`,
   );
 
-  // Keys and tokens are created in advance, in random order, so that only the engine is measured.
+  // Keys and their hashes are created in advance, in random order, so that only the engine is measured.
   const order = Array.from({ length: Math.min(keys, 500_000) }, (_, i) => (i * 7_368_787) % keys);
   const keyBuffers = order.map(keyOf);
   const tokens = keyBuffers.map((key) => tokenOf(key));

@@ -67,7 +67,7 @@ export const MEMBER_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'keeps-dead-successors',
-    sentence: 'A member of a ring goes on taking a dead one for its successor.',
+    sentence: 'A ring member keeps a dead node as its successor.',
     focus: CHANGING_RING,
     steps: 15_000,
     apply: () => patchMethod(Place.prototype, 'dropFirst', () => () => {}),

@@ -16,7 +16,7 @@ import type { SeededRandom } from './random.js';
 /** The ring keeps at least this number of members, the number of a key's replicas. */
 const MIN_MEMBERS = 3;
 const LOOK_MS = 250;
-/** A node that has left still answers for a while, until it is stopped. */
+/** A node that has left keeps responding for a while, until it is stopped. */
 const STOPPED_MEAN_MS = 300;
 
 type Way = 'leaving' | 'dead' | 'outside';

@@ -106,7 +106,7 @@ export const RING_MUTATIONS: readonly RingMutation[] = [
   },
   {
     name: 'keeps-dead-predecessors',
-    sentence: 'A predecessor makes room for a nearer one alone, also when it is dead.',
+    sentence: 'A predecessor is replaced only by a nearer one, even when it is dead.',
     seed: '0',
     apply: () =>
       patchMethod(

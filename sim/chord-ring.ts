@@ -1,6 +1,6 @@
 /**
  * A ring of many nodes in one process, with one seed and virtual time, and a network that delays messages. The nodes run the real
- * cores (`src/protocol/chord`), and their weights and positions determine their places (`src/placement/ring.ts`).
+ * cores (`src/protocol/chord`), and their weights and positions determine where they are on the ring (`src/placement/ring.ts`).
  */
 import type { PlacedNode } from '../src/placement/placement.js';
 import { RING_POSITIONS, ringPositionsOf } from '../src/placement/ring.js';
@@ -35,7 +35,7 @@ export class ChordRing {
   readonly random: SeededRandom;
   readonly #options: ChordRingOptions;
   readonly #byId = new Map<string, SimulatedNode>();
-  /** The present or former node of each position. */
+  /** The current or former node of each position. */
   readonly #byPosition = new Map<number, SimulatedNode>();
   #nodes: SimulatedNode[] = [];
   #founders: readonly SimulatedNode[] = [];
@@ -67,7 +67,7 @@ export class ChordRing {
     for (const { core } of this.#founders) core.begin(members);
   }
 
-  /** Starts a new node, which asks some of the first ones for its places. */
+  /** Starts a new node, which looks up its positions through the founding nodes. */
   join(): SimulatedNode {
     const node = this.#add();
     node.core.join([...node.positions], this.#contacts());
@@ -179,7 +179,7 @@ export class ChordRing {
     const id = `n${this.#byId.size + 1}`;
     const { seed, successors, timing, virtualNodes } = this.#options;
     const chance = this.random.fork(id);
-    // The name of the seed is part of the id, so that each seed gives other places.
+    // The name of the seed is part of the id, so that each seed gives other positions.
     const placed: PlacedNode = {
       id: `${id} of ${seed}`,
       zone: '',

@@ -28,7 +28,7 @@ export interface Attempt {
   readonly args: readonly Buffer[];
   readonly consistency: ReadConsistency;
   readonly session: SessionStamp | undefined;
-  /** The node to ask if it is running; undefined: any node. */
+  /** The preferred node, used if it is running; undefined: any node. */
   readonly home: number | undefined;
   /** For eventual buckets. */
   readonly quorum?: QuorumChoice | undefined;
@@ -56,7 +56,7 @@ export class SimulatedClient {
   readonly random: SeededRandom;
   /** Repeats operations in a session until the outcome is known. */
   readonly persistent: boolean;
-  /** A client with a home always asks the same node, like one with a single connection. */
+  /** The node to which this client sends all requests, like a client with a single connection. */
   readonly home: number | undefined;
   /** The bucket for operations that name none. */
   bucket = 'default';
@@ -245,7 +245,7 @@ function isRetriable(reply: ErrorReply | undefined): boolean {
   return reply === undefined || ERRORS[reply.code].retriable;
 }
 
-/** Classifies a node's reply. Errors do not count as answers, unless the caller says otherwise. */
+/** Classifies a node's reply. An error becomes `failed` if it is definite, and `maybe` otherwise. */
 export function answerOf(reply: Reply): Answer {
   if (!(reply instanceof ErrorReply)) return { kind: 'reply', reply };
   return ERRORS[reply.code].definite ? { kind: 'failed', reply } : { kind: 'maybe', reply };

@@ -40,7 +40,7 @@ export class MachineClock {
   }
 }
 
-/** The longest duration of one turn of the event loop. The actual duration is drawn for each turn. */
+/** The maximum duration of one event loop iteration. The actual duration is drawn for each iteration. */
 const TURN_MAX_MS = 0.08;
 
 const ROUNDING_MS = 0.001;

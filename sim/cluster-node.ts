@@ -19,11 +19,11 @@ export interface ClusterNode {
   /** Why the server has failed. */
   failure: Error | undefined;
   lives: number;
-  /** When the present process was started. */
+  /** When the current process was started. */
   startedAtMs: number;
   /** Reverses the bit that was flipped on the disk. */
   undoFlip: (() => void) | undefined;
-  /** Number of failed syncs at the start of this life. Further ones excuse a failure of the node. */
+  /** Number of failed syncs when the process started. Further ones excuse a failure of the node. */
   excusedFailures: number;
   /** The operator does not restart this node. */
   retired: boolean;

@@ -50,7 +50,7 @@ export function hasLeft({ failure }: Pick<ClusterNode, 'failure'>): boolean {
   return failure instanceof QuoinError && failure.code === 'NODE_REMOVED';
 }
 
-/** A full disk is not an error of the node, because the operator eventually makes room. */
+/** A full disk is not an error of the node, because the operator eventually frees space. */
 function isDiskFull(error: unknown): boolean {
   return error instanceof QuoinError && error.code === 'DISK_FULL';
 }

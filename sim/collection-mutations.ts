@@ -4,7 +4,7 @@ import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
 
-/** Members of sets come and go while their slots move, are lost on nodes, and these crash. */
+/** Set members are added and removed while slots migrate, nodes lose slots, and nodes crash. */
 export const COLLECTIONS: Focus = {
   ticketClients: 8,
   counterClients: 0,
@@ -19,14 +19,14 @@ export const COLLECTIONS: Focus = {
   loseSlotsEveryMs: 300,
   crashEveryMs: 1000,
   thinkMeanMs: 10,
-  // Even short queues spill.
+  // These limits make even short queues exceed the inline size.
   limits: { maxInlineBytes: 96, maxInlineHashBytes: 96 },
 };
 
 export const COLLECTION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'replicas-choose-members-by-themselves',
-    sentence: 'Each replica has its own chance for what SPOP removes.',
+    sentence: 'Each replica chooses at random what SPOP removes.',
     focus: COLLECTIONS,
     apply() {
       let draws = 0;

@@ -10,11 +10,11 @@ import type { NetworkCounters, NetworkFaults } from './network-faults.js';
 import type { SeededRandom } from './random.js';
 import type { ScheduledEvent, Scheduler, SimulatedProcess } from './scheduler.js';
 
-/** A dial without an answer fails after this time. */
+/** A dial without a response fails after this time. */
 const DIAL_TIMEOUT_MS = 2_000;
 /** A peer that cannot be reached for this time is given up (HTTP/2 keepalive). */
 const KEEPALIVE_MS = 5_000;
-/** Queued bytes of one link above which `send` answers false. */
+/** Number of queued bytes on one link above which `send` returns false. */
 const HIGH_WATER_BYTES = 1024 * 1024;
 /** What a connection needs of the network that carries it (`SimulatedFabric`). */
 interface ConnectionFabric {

@@ -1,7 +1,7 @@
 /**
  * Checks that eventual buckets converge. Once a cluster is healed and its clients have ended, all replicas of every slot must
  * become equal within a limited number of repair rounds, a node that has lost its disk must be refilled, and every node must give
- * the same answer for each key.
+ * the same result for each key.
  *
  * In one round every pair of replicas compares its records, or stored hints are offered. The check first waits for clocks to
  * catch up, because a record's version may be ahead of a slow clock by as much as clocks differ.

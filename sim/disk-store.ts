@@ -30,7 +30,7 @@ export class SimulatedDiskContents {
   readonly lostRanges = new Map<string, TokenRange[]>();
   /** The notes and their copy are unreadable. */
   lacksNotes = false;
-  /** Records whose heads are damaged too, so that not even their versions are known. */
+  /** Records whose headers are damaged too, so that not even their versions are known. */
   readonly #headless = new Set<string>();
 
   /** Flips a bit in a stored value, which must not be empty, without informing the store. */
@@ -119,10 +119,10 @@ export type FailedCommitOutcome = 'lost' | 'durable';
 
 export interface SimulatedDiskStoreOptions {
   readonly clock: Pick<Clock, 'defer' | 'setTimer'>;
-  /** Draws the latency of each commit. Without it, commits end within one turn of the event loop. */
+  /** Draws the latency of each commit. Without it, commits end within one iteration of the event loop. */
   readonly commitLatencyMs?: () => number;
   readonly kind?: EngineKind;
-  /** Called at the end of each commit. A commit without room changes nothing, and can be repeated. */
+  /** Called at the end of each commit. A commit on a full disk changes nothing and can be retried. */
   readonly isFull?: () => boolean;
 }
 

@@ -13,7 +13,7 @@ import { type CrashMode, Inode } from './inode.js';
 import type { SeededRandom } from './random.js';
 import type { Scheduler, SimulatedProcess } from './scheduler.js';
 
-/** How often this disk misbehaves, and how slow it is. */
+/** The fault rates and the latency of a disk. */
 export interface DiskFaults {
   readonly syncFailureRate: number;
   readonly syncMeanMs: number;
@@ -195,12 +195,12 @@ export class SimulatedDisk {
     });
   }
 
-  /** Makes as much room as on a new disk. */
+  /** Resets the free space to that of a new disk. */
   empty(): void {
     this.roomBytes = SIZE_BYTES;
   }
 
-  /** Uses up room for these bytes, or as much as there is. Returns the number of bytes that fit. */
+  /** Allocates space for these bytes, or as much as is free. Returns the number of bytes that fit. */
   takeRoom(sizeBytes: number): number {
     const takenBytes = Math.min(sizeBytes, this.roomBytes);
     this.roomBytes -= takenBytes;

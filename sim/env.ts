@@ -1,4 +1,4 @@
-/** The `Env` of one simulated node: its machine (disk and clock, which outlive the process) and one life of its process. */
+/** The `Env` of one simulated node: its machine (disk and clock, which outlive the process) and one incarnation of its process. */
 import type { Env } from '../src/env/env.js';
 import { addressOfNode } from './addresses.js';
 import { MachineClock, SimulatedClock } from './clock.js';

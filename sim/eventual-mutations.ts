@@ -198,7 +198,7 @@ const SKEWED: Focus = {
 /** Further ahead than any configured drift. */
 const FAR_AHEAD_MS = 1e9;
 
-/** Returns a read that accepts a single answer. */
+/** Returns a read that completes after a single reply. */
 function satisfiedWithOne(read: QuorumRead): QuorumRead {
   return {
     kind: 'read',
@@ -212,7 +212,7 @@ function satisfiedWithOne(read: QuorumRead): QuorumRead {
   };
 }
 
-/** Records that are sent for this purpose replace any present record. */
+/** Makes records that are sent for this purpose overwrite any existing record. */
 function overwriteBy(purpose: MutationPurpose): () => void {
   let overwrites = false;
   return undoAll([

@@ -16,7 +16,7 @@ const FULL_DISKS: Focus = {
 export const FULL_DISK_MUTATIONS: readonly Mutation[] = [
   {
     name: 'refused-write-counts',
-    sentence: 'What a full disk has refused is taken for written.',
+    sentence: 'A write that a full disk has rejected counts as written.',
     focus: FULL_DISKS,
     firstSeed: 59,
     steps: 30_000,

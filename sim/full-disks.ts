@@ -1,4 +1,4 @@
-/** Disks that fill up: first little room is left, then almost none, and after a while there is room again. */
+/** Disks that fill up: first little space is left, then almost none, and after a while space is freed again. */
 import type { SimulatedDisk } from './disk.js';
 import type { SeededRandom } from './random.js';
 
@@ -6,7 +6,7 @@ import type { SeededRandom } from './random.js';
 const LOW_MEAN_MS = 1500;
 const FULL_MEAN_MS = 2500;
 const LOW_BYTES = 2 ** 29;
-/** With some room left, small writes still succeed. */
+/** With some free space left, small writes still succeed. */
 const LEFT_BYTES = [0, 3000, 100_000];
 
 /** `later` calls back after a delay. */

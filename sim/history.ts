@@ -14,7 +14,7 @@ export type OperationKind =
   | 'compare-and-set';
 
 /**
- * The answer of an operation. `get` and `get-and-set`: the value (null: absent). `set`: nothing. `delete`, `set-if-absent` and
+ * The result of an operation. `get` and `get-and-set`: the value (null: absent). `set`: nothing. `delete`, `set-if-absent` and
  * `compare-and-set`: whether they changed something. `increment`: the new number, or 'error' if the value was not a number.
  * `append`: the new length.
  */

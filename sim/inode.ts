@@ -113,7 +113,7 @@ export class Inode {
     this.#sizeBytes = sizeBytes;
   }
 
-  /** Begins a sync, which will make all present changes durable. */
+  /** Begins a sync, which will make all changes so far durable. */
   beginSync(): PendingSync {
     const pages: PendingSync['pages'] = new Map();
     for (const [page, mask] of this.#dirty) {

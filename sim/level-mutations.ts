@@ -7,7 +7,7 @@ import { patchGetter, patchMethod, undoAll } from './patch.js';
 import type { Focus } from './swarm.js';
 import { NEWER_RELEASE } from './updates.js';
 
-/** Runs in which nodes are updated and taken back. */
+/** Runs in which nodes are upgraded and rolled back. */
 export const UPDATED: Focus = { updateEveryMs: 150, counterClients: 3, ringChangesEveryMs: 0 };
 
 /** Few other faults, so that the level rises early. Logs are short, so that a node that was away needs a snapshot. */

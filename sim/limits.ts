@@ -1,6 +1,6 @@
 /**
  * Small limits for simulated clusters. States that a production node reaches only after gigabytes (a second log segment, an entry
- * that must be read back from disk, a message in several pieces) then occur within seconds of virtual time.
+ * that must be read back from disk, a message in several chunks) then occur within seconds of virtual time.
  */
 import { LIMITS, type LimitName } from '../src/base/limits.js';
 

@@ -23,7 +23,7 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
   {
     name: 'votes-before-repair',
     sentence:
-      'A node takes part with what stands before the first damaged record of its log, as if that were all.',
+      'A node participates as if its log ended before the first damaged record.',
     focus: { ...ROTTEN_LOGS, eventualClients: 0, registerClients: 8 },
     firstSeed: 12,
     steps: 30_000,

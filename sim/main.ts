@@ -1,5 +1,5 @@
 /**
- * The command `quoin sim`: one run with a seed, or a campaign with many. The exit code is 0 when every promise held, 1 on a
+ * The command `quoin sim`: one run with a seed, or a campaign with many. The exit code is 0 when every guarantee held, 1 on a
  * violation (with the command that replays it), and 2 on wrong usage.
  */
 
@@ -12,14 +12,14 @@ import type { Focus, Swarm } from './swarm.js';
 
 const USAGE = `Usage: quoin sim [options]
 
-Runs a cluster of real nodes under virtual time, breaks what can break, and checks every promise.
+Runs a cluster of real nodes under virtual time, injects faults, and checks every guarantee.
 
   --seed S          seed of the run, or of the first run of a campaign (default 1)
   --seeds COUNT     number of seeds to run, counting up from --seed
   --steps N         events per run (default 100000)
   --nodes N         nodes of the cluster (default 5)
   --topology NAME   managed (default); static: shards with primaries; chord: a ring with eventual buckets alone
-  --updates         start nodes with a newer release, and take them back
+  --updates         upgrade nodes to a newer release, and roll them back
   --mutation NAME   plant a bug; 'list' names them
   --json            one JSON line per run
   --help            this text`;

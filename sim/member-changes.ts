@@ -22,7 +22,7 @@ const AGAIN_MS = 500;
 
 interface Exchange {
   readonly group: number;
-  /** The new members, which replace the present ones. */
+  /** The new members, which replace the current ones. */
   readonly members: readonly NodeId[];
   /** The epoch of the map that the request was made for. Later maps ignore it. */
   readonly epoch: number;

@@ -64,7 +64,7 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'revokes-whatever-was-accepted',
-    sentence: 'A member that revokes turns proposes no-ops, although others have reported accepted values.',
+    sentence: 'A member that revokes instances proposes no-ops, although others have reported accepted values.',
     focus: RESTLESS,
     apply: () =>
       patchMethod(
@@ -115,7 +115,7 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'turns-are-used-twice',
-    sentence: 'A member proposes in a turn that it has used.',
+    sentence: 'A member proposes in an instance that it has already used.',
     focus: MENCIUS,
     apply: () =>
       patchMethod(

@@ -1,5 +1,5 @@
 /**
- * Planted bugs: a checker that has never caught one is not a checker. Each mutation changes real code from outside while a run
+ * Planted bugs: they prove that the checkers can detect failures. Each mutation changes real code from outside while a run
  * lasts, and the simulator must find it within a bounded number of seeds (`test/sim/mutations.test.ts`).
  *
  * Bugs that need a rare chain of events (a vote given twice across a restart, figure 8 of the Raft paper) are left to the tests
@@ -57,7 +57,7 @@ import { STORE_MUTATIONS } from './store-mutations.js';
 import type { Focus } from './swarm.js';
 import { WATCH_MUTATIONS } from './watch-mutations.js';
 
-/** Many clients of the groups, and none that would leave them fewer of a run's steps. */
+/** Many clients of the replicated groups, and no other clients, which would use up the steps of a run. */
 const BUSY_GROUPS: Focus = {
   registerClients: 8,
   counterClients: 8,
@@ -91,7 +91,7 @@ const STALLED_DISKS: Focus = {
   thinkMeanMs: 1,
 };
 
-/** One machine after the other loses what it has acknowledged, while others are cut off or away for a moment. */
+/** One machine after another loses acknowledged writes, while others are briefly partitioned or down. */
 const UNSYNCED: Focus = {
   ...BUSY_GROUPS,
   sync: 'never',
@@ -158,7 +158,7 @@ const SNAPSHOTS: Focus = {
   thinkMeanMs: 1,
 };
 
-/** Members come and go, while leaders are cut off and replaced. */
+/** Members are added and removed while leaders are partitioned and replaced. */
 const EXCHANGES: Focus = {
   ...BUSY_GROUPS,
   exchangeEveryMs: 100,
@@ -174,7 +174,7 @@ const EXCHANGES: Focus = {
   thinkMeanMs: 20,
 };
 
-/** All nodes are there when the one fault comes that lasts. */
+/** All nodes are up when the lasting fault begins. */
 const ALL_HEALED: Focus = {
   registerClients: 1,
   counterClients: 0,
@@ -204,7 +204,7 @@ const MISPLACED_DISKS: Focus = {
   thinkMeanMs: 10,
 };
 
-/** Nothing but what clocks do: so lives are measured closely. */
+/** Only clock faults occur, so that TTLs can be checked with a tight tolerance. */
 const STEPPING_CLOCKS: Focus = {
   clockSkewMaxMs: 0,
   clockDriftMax: 0,
@@ -239,7 +239,7 @@ function stateMachinePrototype(): GroupStateMachine {
   return prototype as GroupStateMachine;
 }
 
-/** The entry, with the time of the replica's own clock in it (bytes 1 to 8 of the payload). */
+/** Returns the entry with the replica's own wall time as its timestamp (bytes 1 to 8 of the payload). */
 function stampedByOwnClock(replica: object, entry: unknown): unknown {
   if (!(replica instanceof DataReplica) || !isEntry(entry) || entry.payload.length < 9) return entry;
   const host: unknown = Reflect.get(replica, 'host');
@@ -276,7 +276,7 @@ function stampByWallClocks(): () => void {
 export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'sync-does-nothing',
-    sentence: 'The disk answers that a sync is done and writes nothing.',
+    sentence: 'The disk reports a sync as complete without writing anything.',
     focus: POWER_LOSSES,
     apply: () => patchMethod(Inode.prototype, 'finishSync', () => () => {}),
   },
@@ -361,7 +361,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'same-member-without-its-disk',
-    sentence: 'A node that has lost its disk takes part in its groups as who it was.',
+    sentence: 'A node that has lost its disk rejoins its groups under its old member id.',
     focus: { ...EXCHANGES, wipeWithinMs: 1500, wipeAgainMeanMs: 3000 },
     apply: () =>
       undoAll([
@@ -494,7 +494,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'moved-slots-lack-changes',
-    sentence: 'A group adopts slots when its members have begun to fetch them.',
+    sentence: 'A group imports slots when its members have begun to fetch them.',
     focus: MOVING_SLOTS,
     apply: () =>
       patchMethod(
@@ -568,7 +568,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'trusts-its-directory',
     sentence:
-      'A node takes what its data directory holds for all that it has promised, whatever the note of the end of its log and the other nodes say.',
+      'A node assumes that its data directory is current, ignoring the recorded end of its log and the other nodes.',
     focus: MISPLACED_DISKS,
     firstSeed: 10,
     steps: 30_000,
@@ -589,7 +589,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'leader-never-beats',
-    sentence: 'A leader sends no heartbeats and repeats nothing that was lost.',
+    sentence: 'A leader sends no heartbeats and never resends lost messages.',
     focus: {},
     firstSeed: 18,
     apply: () => patchMethod(Replication.prototype, 'tick', () => () => {}),

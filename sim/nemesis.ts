@@ -104,14 +104,14 @@ export class Nemesis {
     this.#every('clock', this.#swarm.clockJumpEveryMs, (random) => this.#jump(random));
   }
 
-  /** Begins no further faults. Present ones last until the cluster is healed. */
+  /** Starts no further faults. Active ones last until the cluster is healed. */
   stop(): void {
     this.#stopped = true;
   }
 
   /**
-   * Called when a primary has frozen or adopted slots. It has the entry alone for less than a round trip, which
-   * faults at random times hardly ever hit.
+   * Called when a primary has frozen or imported slots. It holds the only copy of that entry for less than a round trip, a window
+   * that faults at random times hardly ever hit.
    */
   primaryMigrates(id: string): void {
     const { nodes, fabric, nowMs } = this.#cluster;
@@ -319,7 +319,7 @@ export class Nemesis {
   }
 
   /**
-   * Cuts the link between two nodes that all others can reach. This usually lasts long enough for frames to take the way through
+   * Cuts the link between two nodes that all others can reach. This usually lasts long enough for frames to be relayed through
    * a third node.
    */
   #breakLink(random: SeededRandom): void {

@@ -1,6 +1,6 @@
 /**
- * Watches what replicas do, from outside: while a run lasts, a few methods of theirs are wrapped by ones that tell the
- * checkers and then do what they always did.
+ * Observes replicas from outside: during a run, a few of their methods are wrapped so that they notify the checkers and otherwise
+ * behave as before.
  */
 
 import type { LogEntry } from '../src/protocol/log-core.js';
@@ -17,13 +17,13 @@ import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../src/store/slots/slot-
 import type { Checkers } from './checkers/checkers.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
 
-/** A replica of any kind, as far as it is looked at here. */
+/** A replica of any kind. */
 export type AnyReplica = Replica<unknown>;
 
-/** Clocks that differ by more are not both meant to be right. */
+/** If two clocks differ by more than this, one of them is considered wrong. */
 const FAR_APART_MS = 5000;
 
-/** The node that a replica runs on. */
+/** Returns the id of the node that a replica runs on. */
 export function nodeOf(replica: object): string {
   const host: unknown = Reflect.get(replica, 'host');
   if (typeof host === 'object' && host !== null && 'self' in host && typeof host.self === 'string')
@@ -31,7 +31,7 @@ export function nodeOf(replica: object): string {
   throw new TypeError('a replica knows its node');
 }
 
-/** Starts to watch; returns how to stop. `onFatal` hears why a replica gave up. */
+/** Starts observing, and returns a function that stops it. `onFatal` receives the error with which a replica stopped. */
 export function observeReplicas(
   checkers: Checkers,
   onFatal: (node: string, logNumber: number, error: unknown) => void,
@@ -107,7 +107,7 @@ export function observeReplicas(
 
 const MIGRATION_STEPS: readonly number[] = [SLOT_ENTRY.freeze, SLOT_ENTRY.adoptFetched];
 
-/** Reports adopted slots to the checkers, and calls `onPrimaryStep` when a primary has frozen or adopted slots. */
+/** Reports imported slots to the checkers, and calls `onPrimaryStep` when a primary has frozen or imported slots. */
 export function observeMigrations(checkers: Checkers, onPrimaryStep: (node: string) => void): () => void {
   return patchHidden(DataReplica.prototype, 'applyEntry', (replica, args, next) => {
     const { index, term, payload } = args[0] as LogEntry;
@@ -128,9 +128,9 @@ export function observeMigrations(checkers: Checkers, onPrimaryStep: (node: stri
   });
 }
 
-/** A write that tells which version it got, also where the client is told something else. */
+/** A write that reports its version to an observer, even when the client gets a different result. */
 class ObservedWrite implements QuorumWrite {
-  /** Informed of a write that is submitted within the end of its first try. */
+  /** The observer for a write that is resubmitted from the completion callback of its first attempt. */
   static restarting: { version: number | undefined } | undefined;
   readonly kind = 'write';
   readonly bucketId: number;
@@ -161,14 +161,14 @@ class ObservedWrite implements QuorumWrite {
 
   written(outcome: WriteOutcome): void {
     if (outcome.ok) this.#observer.version = outcome.version;
-    // A write whose replicas have changed is submitted again from within.
+    // A write whose replicas have changed is resubmitted from within this call.
     ObservedWrite.restarting = this.#observer;
     this.#write.written(outcome);
     ObservedWrite.restarting = undefined;
   }
 }
 
-/** Tells the attempt that a node is being handed which version its write to an eventual bucket gets. */
+/** Reports the version of a write to an eventual bucket to the attempt that is being submitted. */
 export function observeWrites(submitting: () => { version: number | undefined } | undefined): () => void {
   return patchMethod(
     QuorumReplica.prototype,
@@ -182,7 +182,7 @@ export function observeWrites(submitting: () => { version: number | undefined } 
   );
 }
 
-/** Reports when two nodes that have started, and do not find the others, take the later of clocks that are far apart. */
+/** Reports when two newly started nodes that cannot reach the others adopt the later of two clocks that are far apart. */
 export function observeTime(tookLater: () => void): () => void {
   return patchMethod(
     ClusterTime.prototype,

@@ -1,4 +1,4 @@
-/** Planted bugs in strings that are stored in pieces. */
+/** Planted bugs in strings that are stored in chunks. */
 import { PiecedWrite } from '../src/server/large-requests/pieced-write.js';
 import { PiecedString } from '../src/store/pieces/pieced-string.js';
 import type { Mutation } from './mutation.js';
@@ -6,8 +6,8 @@ import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
 
 /**
- * Short strings go in pieces, and so do transactions, while slots move, are lost on nodes, and these crash. The pieces of a write that
- * is held up expire soon.
+ * Even short strings and transactions are split into chunks, while slots migrate, nodes lose slots, and nodes crash. The chunks
+ * of a stalled write expire quickly.
  */
 export const PIECES: Focus = {
   largeStringClients: 8,
@@ -35,7 +35,7 @@ export const PIECES: Focus = {
 export const PIECE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'head-without-all-pieces',
-    sentence: 'A head is accepted although some of its pieces have expired.',
+    sentence: 'The metadata of a string is accepted although some of its chunks have expired.',
     focus: PIECES,
     apply() {
       return patchMethod(PiecedString.prototype, 'isReceived', () => () => true);
@@ -43,7 +43,7 @@ export const PIECE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'pieces-of-a-key-expire',
-    sentence: 'Pieces still count as those of an unfinished write when a key has their head.',
+    sentence: 'Chunks still count as an unfinished write after a key refers to them.',
     focus: PIECES,
     apply() {
       return patchMethod(PiecedString.prototype, 'keep', () => () => {});
@@ -51,7 +51,7 @@ export const PIECE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'large-write-without-session',
-    sentence: 'The command that names the pieces lacks the session of its client.',
+    sentence: 'The command that names the chunks lacks the session of its client.',
     focus: PIECES,
     steps: 30_000,
     apply() {

@@ -1,7 +1,7 @@
 /**
  * Power losses in runs whose nodes acknowledge writes before they sync them (`storage.sync` is `interval` or `never`).
  *
- * Two promises are then weaker, and are tested separately:
+ * Two guarantees are then weaker, and are tested separately:
  * - nothing is lost as long as a majority keeps its power. So only one machine at a time loses power, and the next one only after
  *   the first has caught up. Meanwhile other processes die, but their machines keep running. All checkers apply as usual;
  * - when all machines lose power at once (a blackout), the last writes may be lost. Runs with blackouts have only clients whose
@@ -28,7 +28,7 @@ export class Power {
     this.#nodes = nodes;
   }
 
-  /** Returns how a node may die now, given the intended way. */
+  /** Returns the crash mode that is allowed for a node now, given the intended one. */
   modeOf(node: ClusterNode, wanted: CrashMode, nowMs: number): CrashMode {
     if (this.#swarm.sync === 'always' || wanted === 'keep') return wanted;
     for (const weak of this.#weak) if (hasCaughtUp(weak)) this.#weak.delete(weak);

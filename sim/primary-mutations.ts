@@ -1,4 +1,4 @@
-/** Planted bugs in buckets with a primary (see `mutations.ts`). Each breaks a promise to clients that wait for one replica. */
+/** Planted bugs in buckets with a primary (see `mutations.ts`). Each breaks a guarantee to clients that wait for one replica. */
 import type { LogEntry } from '../src/protocol/log-core.js';
 import { PrimaryCore } from '../src/protocol/primary/core.js';
 import { PrimaryState } from '../src/protocol/primary/state.js';
@@ -33,7 +33,7 @@ const PRIMARIES: Focus = {
   thinkMeanMs: 2,
 };
 
-/** Slots migrate all the time, and primaries are isolated when they alone have a step of a migration. */
+/** Slots migrate constantly, and primaries are isolated while they hold the only copy of a migration step. */
 const MIGRATING_PRIMARIES: Focus = {
   ...PRIMARIES,
   counterClients: 8,
@@ -84,7 +84,7 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'primary-elected-by-anyone',
-    sentence: 'The first answer makes a primary, whatever it says.',
+    sentence: 'The first response elects a primary, whatever it says.',
     focus: PRIMARIES,
     apply: () => patchMethod(PrimaryState.prototype, 'isElectedBy', () => () => true),
   },
@@ -106,7 +106,7 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'primary-takes-all-for-stored',
-    sentence: 'A primary takes all that it has itself for stored by its replicas.',
+    sentence: 'A primary assumes that its replicas have stored all of its entries.',
     focus: PRIMARIES,
     steps: 30_000,
     apply: () =>
@@ -122,7 +122,7 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'adoption-trusts-lost-freeze',
     sentence:
-      'A group adopts the records that a deposed primary on the same node has frozen in its own log only.',
+      'A group imports the records that a deposed primary on the same node has frozen in its own log only.',
     focus: MIGRATING_PRIMARIES,
     firstSeed: 3,
     steps: 16_000,

@@ -1,4 +1,4 @@
-/** Planted bugs in queues and in commands that wait. */
+/** Planted bugs in queues and in blocking commands. */
 import { LineKeeper } from '../src/server/waits/line-keeper.js';
 import { Wait } from '../src/server/waits/wait.js';
 import { SortedSet } from '../src/store/collections/sorted-set.js';
@@ -8,7 +8,7 @@ import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
 
-/** Consumers wait while slots move and are lost, nodes crash, and the network is cut. */
+/** Consumers block while slots migrate and are lost, nodes crash, and the network is partitioned. */
 export const QUEUES: Focus = {
   ...COLLECTIONS,
   ticketClients: 0,
@@ -20,7 +20,7 @@ export const QUEUES: Focus = {
 export const QUEUE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'ended-wait-goes-on',
-    sentence: 'A command whose connection has ended stays in line, and takes an element later.',
+    sentence: 'A command whose connection has ended stays in the wait queue, and takes an element later.',
     focus: QUEUES,
     firstSeed: 1,
     apply: () =>
@@ -50,14 +50,14 @@ export const QUEUE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'pushes-wake-no-client',
-    sentence: 'The leader does not notice that a key with a line has changed.',
+    sentence: 'The leader does not notice that a key with blocked clients has changed.',
     focus: QUEUES,
     firstSeed: 1,
     apply: () => patchMethod(LineKeeper.prototype, 'keyChanged', () => () => {}),
   },
   {
     name: 'waits-stay-with-former-leader',
-    sentence: 'A waiting command does not get in line at a new leader.',
+    sentence: 'A blocked command does not join the wait queue of a new leader.',
     focus: QUEUES,
     firstSeed: 1,
     apply: () => patchMethod(Wait.prototype, 'follow', () => () => {}),

@@ -55,7 +55,7 @@ export const REPLACEMENT_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'joins-with-used-turns',
-    sentence: 'The same where all members propose: it gives away turns that the former member has used.',
+    sentence: 'The same with Mencius: it skips instances that the former member has used.',
     focus: { ...REPLACEMENTS, replication: 'mencius' },
     firstSeed: 4,
     steps: 30_000,

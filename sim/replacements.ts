@@ -21,7 +21,7 @@ export class Replacements {
   readonly #random: SeededRandom;
   readonly #everyMs: number;
   #spare: ClusterNode;
-  /** The node that replaced the spare in its former life. */
+  /** The node that replaced the spare's previous incarnation. */
   #successor: ClusterNode | undefined;
   /** The node that is being replaced, or has left and is not started again yet. */
   #leaving: ClusterNode | undefined;
@@ -58,7 +58,7 @@ export class Replacements {
     });
   }
 
-  /** Often picks the node that has replaced the spare, because the spare then meets members that knew its former life. */
+  /** Often picks the node that has replaced the spare, because the spare then meets members that knew its previous incarnation. */
   #pick(): ClusterNode {
     if (this.#successor !== undefined && this.#random.chance(0.7)) return this.#successor;
     return this.#random.pick(this.#cluster.nodes.filter((other) => other !== this.#spare));

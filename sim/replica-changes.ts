@@ -1,6 +1,6 @@
 /**
- * An operator who gives the keys of eventual buckets other replicas while clients work and faults occur. Ranges of slots move to
- * other groups, and return at the end. Buckets that replicate a log are not involved, and have no clients in such a run.
+ * An operator who changes the replicas of eventual buckets while clients work and faults occur. Ranges of slots move to other
+ * groups, and return at the end. Buckets that replicate a log are not involved, and have no clients in such a run.
  *
  * The change is encoded as a known command of group 0: the removal of a node whose name begins with `MARK`.
  */

@@ -4,7 +4,7 @@
  * 1. form: the nodes find each other and serve, without faults;
  * 2. safety: clients work while the nemesis causes faults;
  * 3. liveness: faults end, all nodes or all except one come back, and every group must soon accept a write at every node;
- * 4. endurance: one lasting fault leaves a majority healthy, and every group must continue to accept writes;
+ * 4. lasting fault: one fault remains but leaves a majority healthy, and every group must continue to accept writes;
  * 5. calm: clients continue until the steps are used up;
  * 6. verification: clients end, the last node comes back, every key is read once more, eventual buckets converge, replicas are
  *    compared, and histories are checked.
@@ -153,7 +153,7 @@ class Run {
   readonly #eventualKeys = new Map<string, EventualKeys>();
   readonly #patienceMs: number;
   #convergedMs = 0;
-  /** Two nodes had no other ones to ask, and may have agreed on a wrong clock because it was later. */
+  /** When two nodes that could reach no others may have agreed on a wrong clock because it was the later one. */
   #wentByLaterClockAtMs: number | undefined;
   #clientsBusy = 0;
 
@@ -278,7 +278,7 @@ class Run {
   #expiryJudgement(): ExpiryJudgement {
     const swarm = this.#swarm;
     return {
-      // Cluster time leaps when two nodes settle on the later of their clocks, which shortens the lives of all earlier keys.
+      // Cluster time leaps when two nodes settle on the later of their clocks, which shortens the TTLs of all earlier keys.
       isTimeKept: (key, sinceMs) =>
         this.#cluster.isTimeKept(key, sinceMs) &&
         (this.#wentByLaterClockAtMs ?? Number.NEGATIVE_INFINITY) < sinceMs,
@@ -375,7 +375,7 @@ class Run {
     for (let step = 0; step % stepsBetween !== 0 || !condition(); step++) {
       if (this.#scheduler.nowMs > deadlineMs) return false;
       if (!this.#scheduler.step()) throw new SimulationViolation('simulator', 'nothing is left to happen');
-      // Promises that the event resolved continue before the next event, as between two turns of a real event loop.
+      // Promises that the event resolved continue before the next event, as between two iterations of a real event loop.
       await Promise.resolve();
       if (this.#cluster.violation !== undefined) throw this.#cluster.violation;
     }

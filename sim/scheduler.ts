@@ -2,7 +2,7 @@
  * Virtual time: a binary heap of events, which are executed one at a time in the order of their times, and of scheduling if these
  * are equal.
  *
- * An event belongs to a process (one life of a node) or to the simulator itself. A killed process executes nothing more. The
+ * An event belongs to a process (one incarnation of a node) or to the simulator itself. A killed process executes nothing more. The
  * events of a process that is paused (SIGSTOP) or busy (a blocking sync) are postponed until it continues.
  *
  * Invariants:
@@ -12,7 +12,7 @@
 import type { Timer } from '../src/env/env.js';
 import type { Trace } from './trace.js';
 
-/** One life of a node, from its start to its end. */
+/** One incarnation of a node, from its start to its end. */
 export class SimulatedProcess {
   readonly node: number;
   alive = true;

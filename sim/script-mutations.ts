@@ -20,10 +20,10 @@ export const SCRIPTS: Focus = {
   transferClients: 2,
 };
 
-/** The checker of watches knows strings only. */
+/** The watch checker supports only strings. */
 export const WATCHED_SCRIPTS: Focus = { ...SCRIPTS, ticketClients: 0, watchClients: 2 };
 
-/** Members go on proposing while the leader runs scripts, which is safe, and makes many trials outdated. */
+/** Lets members keep proposing while the leader runs scripts. That is safe, but makes many trials outdated. */
 function keepProposing(): () => void {
   return patchMethod(
     DataReplica.prototype,

@@ -1,6 +1,6 @@
 /**
- * Turns writes of any workload into scripts that do the same, so that the checkers of that workload judge scripts too: on collections,
- * large strings, transactions and watched keys, and mixed with plain commands on the same keys.
+ * Converts the writes of any workload into equivalent scripts, so that its checkers cover scripts too: on collections, large
+ * strings, transactions and watched keys, and mixed with plain commands on the same keys.
  */
 import { commandById, registeredCommand } from '../src/store/registry.js';
 import { ErrorReply } from '../src/store/reply.js';
@@ -27,9 +27,9 @@ const SCRIPTED = new Set([
 ]);
 
 const QUICK = Buffer.from('return redis.call(unpack(ARGV))');
-/** Takes long enough to be announced. */
+/** This script runs long enough to be announced. */
 const SLOW = Buffer.from("for i = 1, 400 do redis.call('PING') end return redis.call(unpack(ARGV))");
-/** Is ended after its write, which then must not have happened. */
+/** This script is aborted after its write, which must then have no effect. */
 const ENDLESS = Buffer.from("redis.call(unpack(ARGV)) while true do redis.call('PING') end");
 const SLOW_SHARE = 0.01;
 const ENDLESS_SHARE = 0.0005;
@@ -58,7 +58,7 @@ function scriptTransaction(attempt: Attempt, source: Buffer): Attempt {
   };
 }
 
-/** Returns an attempt at a linearizable bucket as a script, or unchanged when no script can stand for it. */
+/** Converts an attempt on a linearizable bucket into a script. Returns it unchanged if there is no equivalent script. */
 export function toScript(attempt: Attempt, random: SeededRandom): Attempt {
   const draw = random.float();
   const source = draw < ENDLESS_SHARE ? ENDLESS : draw < SLOW_SHARE ? SLOW : QUICK;

@@ -1,6 +1,7 @@
 /**
- * An operator who moves slots between groups while clients work and faults occur: slots with keys that clients use, in both
- * directions, at any node and without waiting for the previous move. At times all moves are paused while plans change.
+ * An operator who migrates slots between groups while clients work and faults occur. It picks slots with keys in use, moves them
+ * in both directions, and sends each request to any node without waiting for the previous migration. At times all migrations are
+ * paused while plans change.
  */
 import { LIMITS } from '../src/base/limits.js';
 import { SLOT_COUNT, slotOf } from '../src/base/slots.js';
@@ -11,7 +12,7 @@ import type { SeededRandom } from './random.js';
 
 const PAUSE_RATE = 0.05;
 const RESUME_RATE = 0.5;
-/** At the end the operator asks to resume moves until a node can decide it. */
+/** At the end, the operator repeats the request to resume migrations at this interval until it is accepted. */
 const RESUME_EVERY_MS = 500;
 
 export class SlotMoves {
@@ -23,7 +24,7 @@ export class SlotMoves {
   /** The latest time at which the last move may have been requested. */
   #stoppedAtMs: number | undefined;
 
-  /** `keys` returns the keys that clients use at present. */
+  /** `keys` returns the keys that clients currently use. */
   constructor(
     cluster: SimulatedCluster,
     random: SeededRandom,
@@ -81,7 +82,7 @@ export class SlotMoves {
       return probed >= first && probed <= last;
     });
     if (isProbed) return;
-    // If no node can decide now, or none answers, another move follows.
+    // If the request fails or gets no response, another one follows.
     this.#cluster.within(id, () => void server?.admin.slots.plan([{ first, last, group }]).catch(() => {}));
   }
 

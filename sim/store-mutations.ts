@@ -9,7 +9,7 @@ import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
 
-/** All that is written soon lies on the disk alone, and is damaged there. */
+/** Written data soon exists only on disk, where it is damaged. */
 export const DAMAGED_STORES: Focus = {
   damageStoresEveryMs: 150,
   crashEveryMs: 2000,
@@ -21,7 +21,7 @@ export const DAMAGED_STORES: Focus = {
   limits: { journalWriteBackMs: 500, journalWriteBackBytes: 4096, retainedLogEntries: 0 },
 };
 
-/** Quick nodes and links: much is written between two faults. */
+/** Fast nodes and links, so that much is written between two faults. */
 const QUICK: Focus = {
   thinkMeanMs: 3,
   pauseEveryMs: 0,
@@ -58,7 +58,7 @@ const LOST_SLOTS: Focus = {
   checkpointIntervalMs: 500,
 };
 
-/** Two replicas have most writes, and the third one none for a while. */
+/** Two replicas have most writes, while the third lacks them for a while. */
 const EVENTUAL_ALONE: Focus = {
   ...QUICK_DAMAGE,
   partitionEveryMs: 300,

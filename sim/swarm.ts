@@ -92,7 +92,7 @@ export interface Swarm {
   readonly writeOnceClients: number;
   readonly expiryClients: number;
   readonly bucketClients: number;
-  /** Clients whose reads are answered by replicas, with a limit on the age of the answer. */
+  /** Clients that read from replicas with bounded staleness. */
   readonly recentReadClients: number;
   /** Clients that watch the changes of the default bucket. */
   readonly watchClients: number;
@@ -104,7 +104,7 @@ export interface Swarm {
   readonly scriptRate: number;
   /** Clients that put elements into queues, and wait for them. */
   readonly queueClients: number;
-  /** Clients that write strings which are long enough for pieces, if the limits are small. */
+  /** Clients that write strings which are long enough to be chunked, if the limits are small. */
   readonly largeStringClients: number;
   /** Size of the history that the default bucket keeps on disk; 0: none. */
   readonly historyBytes: number;
@@ -117,9 +117,9 @@ export interface Swarm {
   /** Fraction of requests to eventual buckets that read a key that is no longer written. */
   readonly pastReadRate: number;
   readonly thinkMeanMs: number;
-  /** How long a client waits for an answer. */
+  /** How long a client waits for a reply. */
   readonly clientTimeoutMs: number;
-  /** Probability that a client always asks the same node. */
+  /** Probability that a client always uses the same node. */
   readonly homeRate: number;
   /** Length of the longest value in the write-once workload. With longer values, snapshots and segments are sooner divided into parts. */
   readonly valueBytes: number;
@@ -131,7 +131,7 @@ export interface Swarm {
   readonly wipeWithinMs: number;
   /** The same node loses its disk again after this mean time, possibly before it is refilled; 0: never. */
   readonly wipeAgainMeanMs: number;
-  /** A fault that remains when all others are healed. Writes must continue (`endurance.ts`). */
+  /** A fault that remains when all others are healed. Writes must continue (`lasting-fault.ts`). */
   readonly lastingFault: LastingFault;
   /** A node's disk is copied and later replaced by the copy, or its log is truncated. */
   readonly misplaceEveryMs: number;
@@ -141,7 +141,7 @@ export interface Swarm {
   readonly exchangeEveryMs: number;
   /** Slots are moved between Raft groups. Not with clients of eventual buckets, whose replicas do not move. */
   readonly moveSlotsEveryMs: number;
-  /** Probability that a primary is isolated at the moment at which it freezes or adopts slots. */
+  /** Probability that a primary is isolated at the moment at which it freezes or imports slots. */
   readonly migrationIsolationRate: number;
   /** Engines lose slots of Raft groups. */
   readonly loseSlotsEveryMs: number;
@@ -157,7 +157,7 @@ export interface Swarm {
   readonly ringChangesEveryMs: number;
   /** Nodes are replaced by a spare, and return with the same ids. 0: there is no spare. */
   readonly replaceNodesEveryMs: number;
-  /** Nodes are started with a newer release, and taken back. 0: all run the same. */
+  /** Nodes are upgraded to a newer release and rolled back. 0: all run the same release. */
   readonly updateEveryMs: number;
   /** The number of nodes, counted from the last one, that only keep logs. */
   readonly logNodes: number;
@@ -336,7 +336,7 @@ export function clockDifferenceMs(swarm: Swarm, nowMs: number): number {
 }
 
 /**
- * Returns by how much a key's life may deviate, and by how much nodes may disagree on the time, regardless of wall clocks:
+ * Returns by how much a key's TTL may deviate, and by how much nodes may disagree on the time, regardless of wall clocks:
  * monotonic clocks drift, and reports between nodes arrive late.
  */
 export function timeToleranceMs(swarm: Swarm, lastingMs: number): number {
@@ -382,8 +382,8 @@ function drawQuorum(random: SeededRandom): QuorumSwarm {
 }
 
 /**
- * Hints alone make replicas equal only if none is lost. So they are kept long enough, their keepers do not crash before hints are
- * in the journal, and no clock is slow enough to refuse versions that others have accepted.
+ * Hints alone make replicas equal only if none is lost. So they are kept long enough, the nodes that hold them do not crash
+ * before hints are in the journal, and no clock is slow enough to refuse versions that others have accepted.
  */
 function withHintsAlone(swarm: Swarm): Swarm {
   return {
@@ -440,7 +440,8 @@ export function drawSwarm(random: SeededRandom): Swarm {
     journalWriteBackBytes: writingBack.pick([4 * KIB, 64 * KIB, LIMITS.journalWriteBackBytes]),
     journalWriteBackMs: writingBack.pick([500, 5000, LIMITS.journalWriteBackMs]),
   };
-  // A larger payload is written to the log in the background, while with small entries that are sent one by one it would never arrive.
+  // A payload above this limit is written to the log in the background. With small entries that are sent one by one, it would
+  // never arrive.
   const maxEntryBytes =
     limits.maxAppendBytes > KIB ? entrySize.pick([KIB, LIMITS.maxEntryBytes]) : LIMITS.maxEntryBytes;
   const swarm: Swarm = {

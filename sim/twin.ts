@@ -21,7 +21,7 @@ const TWIN: LogProtocol = { ...RAFT, replication: TWIN_REPLICATION, number: 900 
 /** Protocols of nodes that also run the twin. */
 export const WITH_TWIN: readonly LogProtocol[] = [...LOG_PROTOCOLS, TWIN];
 
-/** The registry is read-only only in its type. */
+/** Returns the registry as a mutable array. It is read-only only at the type level. */
 function changeable(registry: unknown): unknown[] {
   if (!Array.isArray(registry)) throw new TypeError('the registry of replications is an array');
   return registry;

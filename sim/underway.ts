@@ -1,4 +1,4 @@
-/** One attempt of a client at one node, which ends with the answer or when the client stops waiting. */
+/** One attempt of a client at one node. It ends with the reply or when the client times out. */
 import type { Completion } from '../src/replication/request.js';
 import type { Reply } from '../src/store/reply.js';
 import { type Answer, answerOf } from './client.js';

@@ -1,10 +1,10 @@
 /**
- * An operator who starts nodes with a newer release, and takes them back, while clients work and faults occur. The operator also
- * asks for the level to be raised at any time, and often takes a node back at the moment at which it rises. A node that refuses
- * to go on with the older release gets the newer one.
+ * An operator who upgrades nodes to a newer release and rolls them back while clients work and faults occur. The operator also
+ * requests a level increase at any time, and often rolls a node back at the moment when the level rises. A node that refuses to
+ * continue with the older release gets the newer one.
  *
- * Both releases are the present code, and the older one speaks one level less. In these runs `DECRBY` belongs to the newer one too, and
- * the checks here stand for an older node that does not know it.
+ * Both releases are the current code; the older one supports one level less. In these runs `DECRBY` also belongs to the newer
+ * release, and the checks here stand in for an older node that does not know it.
  */
 import { QuoinError } from '../src/base/errors.js';
 import { HIGHEST_LEVEL, levelOf, type Release, THIS_RELEASE } from '../src/base/levels.js';
@@ -26,11 +26,11 @@ export const NEWER_RELEASE = THIS_RELEASE;
 export const OLDER_RELEASE: Release = { ...THIS_RELEASE, version: 'older', highestLevel: NEWER_LEVEL - 1 };
 
 const RESTART_MEAN_MS = 50;
-/** A node that goes back as the level rises is often away for long enough to need a snapshot. */
+/** A node that is rolled back as the level rises is often down for long enough to need a snapshot. */
 const AWAY_MEAN_MS = 1000;
 const RAISE_EVERY_MS = 300;
 
-/** Has a node stopped because it runs the older release in a cluster of the newer level? */
+/** Returns whether a node has stopped because it runs the older release in a cluster at the newer level. */
 export function isTooOld({ release }: Pick<ClusterNode, 'release'>, error: unknown): boolean {
   if (release === NEWER_RELEASE || !(error instanceof QuoinError)) return false;
   return error.message.includes(`is at level ${NEWER_LEVEL}`);
@@ -169,7 +169,7 @@ export class Updates {
     });
   }
 
-  /** Gives all nodes the newer release for good. */
+  /** Upgrades all nodes permanently. */
   complete(): void {
     this.#isStopped = true;
     if (this.#everyMs > 0) for (const node of this.#cluster.nodes) this.#restart(node, NEWER_RELEASE, 0);

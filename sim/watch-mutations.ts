@@ -51,7 +51,7 @@ export const WATCH_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'watch-loses-changes-at-failover',
-    sentence: 'A member that does not have all changes behind a position goes on with those that it has.',
+    sentence: 'A member that lacks some changes after a position continues with those that it has.',
     focus: { ...WATCHED, crashEveryMs: 300, leaderBias: 1 },
     firstSeed: 2,
     apply: () =>
@@ -88,7 +88,7 @@ export const WATCH_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'watch-trusts-old-leaders',
-    sentence: 'A member says what is present without asking whether others have gone on.',
+    sentence: 'A member reports a watch as current without checking whether others are ahead.',
     focus: { ...WATCHED, partitionEveryMs: 300, leaderBias: 1 },
     apply: () =>
       patchMethod(

@@ -1,10 +1,10 @@
-/** A simulated process spends virtual time on scripts: each look at the clock stands for the work since the last one. */
+/** A simulated process spends virtual time on scripts: each clock read accounts for the work since the previous one. */
 import type { Clock, Watchdog, WatchdogOutcome } from '../src/env/env.js';
 import type { Scheduler, SimulatedProcess } from './scheduler.js';
 
-/** A script looks at the clock after each of its commands, so one with some hundred commands is slow. */
+/** A script reads the clock after each command, so a script with a few hundred commands counts as slow. */
 const WORK_MS = 0.2;
-/** A loop that only computes looks at the clock a thousand times a second, and must reach its limit sooner than that. */
+/** A compute-only loop reads the clock a thousand times a second, and must reach its limit sooner than that. */
 const MAX_SHORT_LOOKS = 1000;
 const LONG_WORK_MS = 20;
 

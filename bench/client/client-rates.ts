@@ -20,7 +20,7 @@ const OPERATIONS = ['set', 'get'] as const;
 const KEYS = 100_000;
 const VALUE = 'x'.repeat(64);
 const START_TIMEOUT_MS = 30_000;
-/** Warm-up before the first round, for connections and just-in-time compilation, as a multiple of a turn. */
+/** Length of the warm-up for connections and just-in-time compilation, as a multiple of one measurement's duration. */
 const WARM_UP_SHARE = 2;
 
 type Operation = (typeof OPERATIONS)[number];

@@ -17,7 +17,7 @@ const REQUESTS_IN_FLIGHT = 40;
 const OPERATIONS_IN_REQUEST = 100;
 const KEYS = 100_000;
 const VALUE = Buffer.alloc(64, 'x');
-/** Uncounted turns before the first round, for just-in-time compilation. */
+/** Number of uncounted runs before the first round, for just-in-time compilation. */
 const WARM_UP_TURNS = 6;
 
 type Operation = (typeof OPERATIONS)[number];

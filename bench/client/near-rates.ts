@@ -1,6 +1,6 @@
 /**
- * Measures the reads per second that one process answers from a near cache: one caller that waits for each answer, on a bucket that another client writes to
- * at the same time. Over the network, and in a process that embeds the cluster.
+ * Measures the reads per second that one process serves from a near cache. One caller waits for each reply, while another client
+ * writes to the same bucket. It runs both over the network and in a process that embeds the cluster.
  */
 import type { Bucket } from '../../src/client/bucket/bucket.js';
 import { connect } from '../../src/client/index.js';
@@ -27,7 +27,7 @@ async function rateOf(bucket: Bucket, method: NearRates['method'], turnMs: numbe
   let reads = 0;
   while (performance.now() - startedAtMs < turnMs) {
     for (let n = 0; n < 1000; n++) await bucket[method](KEYS[reads++ % KEYS.length]!);
-    // As a server would: it has other work, too.
+    // Yields to the event loop, as a server with other work would.
     await new Promise((resolve) => setImmediate(resolve));
   }
   return (reads * 1000) / (performance.now() - startedAtMs);
@@ -43,7 +43,7 @@ async function measureWay(
   await near.getMany(KEYS);
   const writing = setInterval(() => {
     const key = KEYS[Math.floor(Math.random() * KEYS.length)]!;
-    // The figures are about reads.
+    // Only reads are measured, so a failed write is ignored.
     far.set(key, VALUE).catch(() => undefined);
   }, WRITE_EVERY_MS);
   try {

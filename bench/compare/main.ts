@@ -1,4 +1,4 @@
-/** `npm run bench`: measures the parts that are asked for, one after the other, prints their tables and stores their results. */
+/** `npm run bench`: runs the selected benchmarks in sequence, prints their tables and stores their results. */
 import { existsSync } from 'node:fs';
 import { UsageError } from '../load/options.js';
 import type { SystemName } from '../systems/system.js';
@@ -20,7 +20,7 @@ const PACKAGE_FILES: Readonly<Record<string, string>> = {
   'nats-server': '/usr/sbin/nats-server',
 };
 
-/** Returns the complaint about those of these packages that are not installed, if there are any. */
+/** Returns an error message that lists the packages that are not installed, or undefined if all are. */
 function describeMissing(packages: readonly string[]): string | undefined {
   const absent = packages.filter((one) => !existsSync(PACKAGE_FILES[one] ?? '/'));
   return absent.length === 0 ? undefined : `Debian packages missing: ${absent.join(' ')}`;

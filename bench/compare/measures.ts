@@ -1,4 +1,4 @@
-/** The measures, which are the rows of the table. */
+/** The throughput benchmarks. Each is a row of the table. */
 import type { SystemName, Workload } from '../systems/system.js';
 
 const BASE = { clients: 256, keys: 100_000, valueBytes: 64 } as const;

@@ -1,4 +1,4 @@
-/** The options of the comparison on the command line. */
+/** The command-line options of `npm run bench`. */
 import { existsSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { ENGINES } from '../../src/engine/engines.js';
@@ -12,10 +12,10 @@ import { PARTS } from './parts.js';
 import { RESULTS_DIRECTORY } from './results.js';
 import type { CompareOptions } from './types.js';
 
-/** What `--only` knows, in the order in which it runs. */
+/** The names that `--only` accepts, in the order in which they run. */
 export const MEASURE_NAMES: readonly string[] = [...THROUGHPUT_MEASURES, ...PARTS].map(({ name }) => name);
 
-/** Names for several measures. */
+/** Aliases that select several benchmarks. */
 const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
   evaluation: EVALUATION.map(({ name }) => name),
   scripts: SCRIPT_MEASURES.map(({ name }) => name),
@@ -156,7 +156,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     seconds,
     checkpointSeconds: count('checkpoint-interval', seconds),
     overwrittenKeys: quick ? 10_000 : 100_000,
-    // An installed package has no place for them.
+    // An installed package has no results directory.
     results: text('results') ?? (quick || !existsSync(RESULTS_DIRECTORY) ? undefined : RESULTS_DIRECTORY),
     systems: list('systems', SYSTEM_NAMES),
     sync,

@@ -1,15 +1,15 @@
-/** The contract of a part of the benchmarks, which is measured, stored and shown by itself. Another part is a line in `parts.ts`. */
+/** The interface of one benchmark, which is measured, stored and shown independently. To add one, add a line to `parts.ts`. */
 import type { Plot } from '../support/plot.js';
 import type { SystemName } from '../systems/system.js';
 import type { Table } from './table.js';
 import type { CompareOptions } from './types.js';
 
-/** What a part is measured with. */
+/** The context in which a benchmark runs. */
 export interface Run {
   readonly options: CompareOptions;
-  /** Prints a line about the progress. */
+  /** Prints a progress line. */
   readonly say: (line: string) => void;
-  /** Does a piece of work. Its failure is reported at the end, and the others are still done. */
+  /** Runs one step. A failure is reported at the end and does not stop the other steps. */
   readonly attempt: (what: string, work: () => Promise<void>) => Promise<void>;
 }
 
@@ -24,6 +24,6 @@ export interface Part<Figures = unknown> {
   /** `Figures` are stored as JSON. */
   measure(run: Run): Promise<Figures>;
   tables(figures: Figures): readonly Table[];
-  /** By the name of their file in `docs/images`. */
+  /** Returns the plots, keyed by their file name in `docs/images`. */
   plots?(figures: Figures): Readonly<Record<string, Plot>>;
 }

@@ -26,7 +26,7 @@ import { valkey } from '../valkey/valkey.js';
 import type { Part } from './part.js';
 import { memoryEngine, simulator } from './programs.js';
 
-/** The compiler checks each part by its own figures, and the list by what all have in common. */
+/** Type-checks each benchmark against its own `Figures`, while the list uses their common type. */
 const part = <Figures>(each: Part<Figures>): Part<Figures> => each;
 
 export const limits = part({

@@ -14,7 +14,7 @@ import { type Throughput, throughputTables } from './throughput.js';
 
 export const RESULTS_DIRECTORY = join(ROOT, 'bench', 'results');
 
-/** What was measured together. */
+/** The results of one run. */
 export interface Results {
   readonly machine: string;
   readonly command: string;
@@ -33,7 +33,7 @@ export function resultsOf(
   return { machine: machineLine(), command, figures, missing };
 }
 
-/** Replaces what is stored of these parts. */
+/** Overwrites the stored results of these benchmarks. */
 export function storeResults({ machine, command, figures }: Results, directory: string): void {
   mkdirSync(directory, { recursive: true });
   for (const [name, measured] of Object.entries(figures))

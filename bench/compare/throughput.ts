@@ -1,7 +1,7 @@
 /**
- * Rates of Quoin, its competitors and a bare server, side by side. In each round every system has a turn, alone and freshly started. All
- * keys are written once, and each measurement begins with uncounted requests of the same kind for just-in-time compilation. Rounds are
- * interleaved, so that a change of the machine's speed affects all systems.
+ * Rates of Quoin, its competitors and a bare server, side by side. In each round every system runs once, alone and freshly
+ * started. All keys are written once, and each measurement begins with uncounted requests of the same kind for just-in-time
+ * compilation. Rounds are interleaved, so that a change of the machine's speed affects all systems.
  */
 import { median } from '../support/statistics.js';
 import { SYSTEMS } from '../systems/index.js';
@@ -97,7 +97,7 @@ export function throughputTables(figures: Throughput): Table[] {
   ];
 }
 
-/** A row for each system. Nothing when none was measured. */
+/** Builds a table with a row for each system, or no table if none was measured. */
 function tableOf(title: string, measures: readonly NamedMeasure[], figures: Throughput): Table[] {
   const measured = measures.filter(({ name }) => figures[name] !== undefined);
   if (measured.length === 0) return [];

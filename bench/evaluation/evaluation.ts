@@ -24,7 +24,7 @@ const MANY_CLIENTS = 256;
 const CLIENTS = [1, 4, 16, 64, 256] as const;
 const SHARD_ENGINES = ['lmdb', 'rocksdb'] as const;
 
-/** Both have keys that are spread over all groups. */
+/** Both buckets spread their keys over all groups. */
 const BUCKETS: Settings[string] = [
   { name: 'raft', replication: 'raft', engine: 'lmdb' },
   { name: 'mencius', replication: 'mencius', engine: 'lmdb' },
@@ -78,7 +78,7 @@ function loadOf(
   return { clients, options: { url: urlOf(cluster.nodes), 'read-ratio': 0, ...options } };
 }
 
-/** Writes to both buckets. Each member of a group takes those of `mencius`. */
+/** Returns write loads for both buckets. Writes to `mencius` go to every member of a group. */
 const writesOf = (cluster: MachineCluster, clients: number): LineLoads => ({
   raft: loadOf(cluster, clients, { bucket: 'raft', route: 'leaders' }),
   mencius: loadOf(cluster, clients, { bucket: 'mencius', route: 'members' }),
@@ -110,7 +110,7 @@ function measureOn(
   });
 }
 
-/** By the number of groups, or by what one group syncs. */
+/** Builds the table of write rates by the number of groups, or by the sync setting of one group. */
 export function writesTable(points: readonly Point[]): Table {
   const what = `Writes to buckets whose keys are spread over all groups, ${MANY_CLIENTS} clients that know the nodes`;
   const caution =

@@ -20,7 +20,7 @@ export interface Point {
   readonly lines: Readonly<Record<string, readonly LineSample[]>>;
 }
 
-/** By the name of the line. */
+/** The loads, keyed by the name of their line. */
 export type LineLoads = Readonly<Record<string, Pick<MachinesLoad, 'clients' | 'options'>>>;
 
 export interface Repetition {
@@ -32,7 +32,7 @@ export function sampleOf({ ratePerSecond, latencyMs, processorMicros = Number.Na
   return { ratePerSecond, meanMs: latencyMs.mean, processorMicros };
 }
 
-/** One duration of a load is one step of the warm-up for this number of nodes. */
+/** A warm-up step lasts one load duration for each this many nodes. */
 const NODES_WARMED_AT_ONCE = 3;
 /** Nodes count as warm when a request still costs this share of what it cost a step before. */
 const STEADY_SHARE = 0.9;

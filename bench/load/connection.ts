@@ -1,19 +1,19 @@
-/** One client connection of the load generator: requests go out as bytes, each answer is told with the tag of its request. */
+/** One client connection of the load generator. It sends encoded requests and reports each reply with the tag of its request. */
 import { connect, type Socket } from 'node:net';
 import { QuoinError } from '../../src/base/errors.js';
 import { ReplyCounter } from './reply-counter.js';
 
 export interface ConnectionEvents {
-  /** An answer, in the order of the requests. */
+  /** Called for each reply, in request order. */
   onReply(tag: number, isError: boolean): void;
-  /** The connection has ended; `unanswered` requests will not be answered. Comes again when more are sent then. */
+  /** Called when the connection has closed, with the number of requests that will get no reply. Called again for each later send. */
   onClose(unanswered: number, reason: string): void;
 }
 
 export class LoadConnection {
   readonly #socket: Socket;
   readonly #tags: number[] = [];
-  /** First tag that waits; the array is cut now and then, not at each answer. */
+  /** Index of the oldest pending tag. The array is trimmed periodically, not after each reply. */
   #firstTag = 0;
   #closed = false;
   readonly #onClose: () => void;

@@ -1,4 +1,4 @@
-/** Writes every key once, before the load proper. */
+/** Writes every key once before the measured load. */
 import { QuoinError } from '../../src/base/errors.js';
 import { type LoadObserver, runLoad } from './generator.js';
 import type { LoadOptions } from './options.js';
@@ -6,7 +6,7 @@ import type { LoadOptions } from './options.js';
 /** Writes that each client has in flight. */
 const PIPELINE = 16;
 
-/** What a person is told meanwhile. */
+/** Receives progress messages for the user. */
 export interface Progress extends LoadObserver {
   readonly say: (text: string) => void;
 }

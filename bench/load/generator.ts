@@ -3,8 +3,8 @@
  * Open loop: operations are due at a fixed rate; a late answer does not delay the next one, and latency counts from when an
  * operation was due, so a store that stalls cannot hide it by slowing its clients down (no coordinated omission).
  *
- * A load of a number of requests ends with an error when a connection ends. One of a duration goes on: what was unanswered counts as
- * errors, and the client connects to the next node, so that nodes can be killed meanwhile.
+ * A load of a number of requests ends with an error when a connection ends. A load with a duration continues: pending requests
+ * count as errors, and the client connects to the next node, so that nodes can be killed meanwhile.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../src/base/errors.js';
@@ -14,9 +14,9 @@ import { type RoutedTarget, routedTargets } from './routes.js';
 import { type Figures, LoadStatistics } from './statistics.js';
 import { type Operation, type OperationKind, Workload } from './workload.js';
 
-/** What happened in one second. */
+/** The figures of one second. */
 export interface SecondFigures extends Figures {
-  /** From 1. */
+  /** Counted from 1. */
   readonly second: number;
 }
 
@@ -25,9 +25,9 @@ export interface LoadResult extends Figures {
   readonly ratePerSecond: number;
   readonly operations: Partial<Readonly<Record<OperationKind, Figures>>>;
   readonly perSecond: readonly SecondFigures[];
-  /** Commands that the nodes have carried out meanwhile, where they were asked. */
+  /** Number of commands that the nodes executed during the load, if they were queried. */
   readonly served?: number;
-  /** Processor time of all nodes for each request, where they were asked. */
+  /** Processor time of all nodes per request, if they were queried. */
   readonly processorMicros?: number;
 }
 
@@ -35,11 +35,11 @@ export interface LoadObserver {
   readonly onSecond?: (figures: SecondFigures) => void;
   /** Called each second and at the end, with everything since the beginning. */
   readonly onMeasured?: (seconds: number, statistics: LoadStatistics) => void;
-  /** Ends the load before its time. */
+  /** Stops the load early. */
   readonly stop?: AbortSignal;
 }
 
-/** What a load, or several together, has come to. */
+/** Computes the result of one load, or of several combined. */
 export function resultOf(
   statistics: LoadStatistics,
   seconds: number,
@@ -50,10 +50,10 @@ export function resultOf(
   return { requests, errors, seconds, ratePerSecond: requests / seconds, latencyMs, operations, perSecond };
 }
 
-/** Open loop: unanswered operations in all, past which the store counts as lost and the run fails. */
+/** In an open loop, the run fails once this many operations are pending. */
 const MAX_UNANSWERED = 1_000_000;
 const OPEN_LOOP_TICK_MS = 1;
-/** How long answers are waited for when the time is over. */
+/** How long to wait for pending replies after the load has ended. */
 const LAST_ANSWERS_MS = 5000;
 const RECONNECT_EVERY_MS = 100;
 
@@ -76,14 +76,14 @@ class LoadRun {
   readonly #perSecond: SecondFigures[] = [];
   #thisSecond = new LoadStatistics();
   #targets: readonly RoutedTarget[];
-  /** By client; undefined while it has none. */
+  /** The connection of each client; undefined while it is disconnected. */
   readonly #connections: (LoadConnection | undefined)[] = [];
-  /** What is in flight, and when it was due: by tag, which is a place of these arrays. */
+  /** The operations in flight and their due times. A tag is an index into these arrays. */
   readonly #operations: (Operation | undefined)[] = [];
   readonly #due: Float64Array;
   #sent = 0;
   #answered = 0;
-  /** Nothing more is sent. */
+  /** Set once no more requests may be sent. */
   #isOver = false;
   #finish: (error?: Error) => void = () => {};
 
@@ -224,7 +224,7 @@ class LoadRun {
         if (this.#sent - this.#answered >= MAX_UNANSWERED) {
           this.#finish(
             new QuoinError('OVERLOADED', `${MAX_UNANSWERED} requests are unanswered`, {
-              remedy: 'Ask for a lower --rate: this one is far beyond the store.',
+              remedy: 'Use a lower --rate: the store cannot keep up with this one.',
             }),
           );
           return;
@@ -239,7 +239,7 @@ class LoadRun {
     }, OPEN_LOOP_TICK_MS);
   }
 
-  /** Clients take turns; those without a connection are left out. */
+  /** Picks connections round-robin, skipping clients that are disconnected. */
   #connectionFor(number: number): LoadConnection | undefined {
     const { length } = this.#connections;
     const own = this.#connections[number % length];
@@ -254,11 +254,11 @@ class LoadRun {
       return;
     }
     this.#record(tag, isError);
-    // Answers of one turn are followed by one write: the next batch goes when the whole pipeline has been answered.
+    // The next batch is sent in one write, once the whole pipeline has its replies.
     if (this.#options.ratePerSecond === 0 && connection.unanswered === 0) this.#fill(client);
   }
 
-  /** An operation is over. */
+  /** Records a completed operation. */
   #record(tag: number, isError: boolean): void {
     const operation = this.#operations[tag]!;
     this.#workload.finished(operation);
@@ -288,7 +288,7 @@ class LoadRun {
   }
 }
 
-/** Runs the load to its end; rejects when a server refuses or leaves. */
+/** Runs the load to completion. Rejects when a server refuses or closes a connection. */
 export function runLoad(options: LoadOptions, observer: LoadObserver = {}): Promise<LoadResult> {
   return new LoadRun(options, observer).run();
 }

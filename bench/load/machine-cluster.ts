@@ -29,7 +29,7 @@ export const NO_SLOTS = 1e-9;
 export interface PlannedNode {
   /** Position of its machine among the supervisors. */
   readonly machine: number;
-  /** Absent: the defaults. The nodes are known here, because some settings name them. */
+  /** Returns the node's settings; absent for the defaults. It receives all nodes because some settings name them. */
   readonly settings?: (nodes: readonly ClusterNode[]) => Settings;
 }
 
@@ -76,7 +76,7 @@ export class MachineCluster {
     this.nodes = plans.map(({ machine }, index) => {
       const { host } = supervisors[machine]!;
       return {
-        // In the order of their names the nodes form groups.
+        // The nodes form groups in the order of their names.
         id: `${this.#name}-${String(index + 1).padStart(3, '0')}`,
         resp: { host, port: basePort + index },
         http: formatAddress(host, basePort + 1000 + index),
@@ -119,7 +119,7 @@ export class MachineCluster {
     }
   }
 
-  /** Loads the cluster from all machines. The figures begin when all of them do. */
+  /** Loads the cluster from all machines. Measurement starts once every machine is sending. */
   async load({ clients, options, durationMs, onSecond }: MachinesLoad): Promise<LoadResult> {
     const loading = this.#supervisors.slice(0, clients);
     const [servedBefore, usedBefore] = [servedIn(await this.#reports()), await this.processorSeconds()];
@@ -158,12 +158,12 @@ export class MachineCluster {
     };
   }
 
-  /** The process on the node's machine. */
+  /** Returns the node's process id on its machine. */
   async pidOf({ id, machine }: ClusterNode): Promise<number | undefined> {
     return (await this.#supervisors[machine]!.list()).find((one) => one.id === id)?.pid;
   }
 
-  /** Processor time that all nodes have used so far; not a number when one does not answer. */
+  /** Returns the processor time that all nodes have used so far, or NaN if one does not respond. */
   async processorSeconds(): Promise<number> {
     const used = await this.#eachNode(async ({ http }) => {
       try {
@@ -184,7 +184,7 @@ export class MachineCluster {
     this.#isStopped = true;
   }
 
-  /** Removes the nodes with their data, as far as they were started. */
+  /** Removes the nodes that were started, and their data. */
   async stop(): Promise<void> {
     if (this.#isStarted) await this.#removeAll();
     for (const supervisor of this.#supervisors) supervisor.close();

@@ -13,7 +13,7 @@ import type { LoadCommand } from './options.js';
 
 const DEFAULT_DURATION_MS = 10_000;
 
-/** How the supervisors are spoken to. */
+/** Builds the credentials and TLS settings for the supervisors. */
 export function supervisorLogin({ user: username = '', ca }: Pick<LoadCommand, 'user' | 'ca'>): Login {
   const password = process.env.QUOIN_PASSWORD ?? '';
   if (ca === undefined) return { username, password };
@@ -24,7 +24,7 @@ export function supervisorLogin({ user: username = '', ca }: Pick<LoadCommand, '
   }
 }
 
-/** The option of `quoin bench` that names these nodes. */
+/** Formats the `--url` value of `quoin bench` for these nodes. */
 export function urlOf(nodes: readonly ClusterNode[]): string {
   return nodes.map(({ resp: { host, port } }) => `redis://${formatAddress(host, port)}`).join(',');
 }

@@ -1,4 +1,4 @@
-/** `quoin bench`: the load generator on the command line, which prints what is thrown here as it prints all errors. */
+/** `quoin bench`: the load generator's command. The CLI prints errors thrown here like any other error. */
 import { QuoinError } from '../../src/base/errors.js';
 import { fill, type Progress } from './fill.js';
 import { type LoadResult, runLoad, type SecondFigures } from './generator.js';

@@ -1,4 +1,4 @@
-/** What the load generator is told on the command line. */
+/** The command-line options of the load generator. */
 import { parseArgs } from 'node:util';
 import { type HostAndPort, parseAddress } from '../../src/base/address.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../src/client/discovery/url-credentials.js';
@@ -11,7 +11,7 @@ const YCSB_LETTERS = Object.keys(YCSB_WORKLOADS) as (keyof typeof YCSB_WORKLOADS
 export interface LoadOptions {
   /** Clients are spread evenly over these. */
   readonly targets: readonly Target[];
-  /** Each client asks a node that has the key, instead of any node for any key. */
+  /** Routes each request to a node that has the key, instead of to any node. */
   readonly route?: Route | undefined;
   /** SELECTed at the start; undefined: the default bucket. */
   readonly bucket: string | undefined;
@@ -22,9 +22,9 @@ export interface LoadOptions {
   readonly valueBytes: number;
   /** Share of reads, 0 to 1; the rest are updates. */
   readonly readRatio: number;
-  /** What is asked for instead. */
+  /** An operation mix that overrides `readRatio`. */
   readonly mix?: Mix | undefined;
-  /** How long the load lasts. Then `requests` is a limit too. */
+  /** How long the load lasts. `requests` still applies as a limit. */
   readonly durationMs?: number | undefined;
   /** Requests a second over all clients; 0: closed loop, each client sends when it has been answered. */
   readonly ratePerSecond: number;
@@ -39,12 +39,12 @@ export interface LoadCommand extends LoadOptions {
   readonly ycsb: keyof typeof YCSB_WORKLOADS | undefined;
   /** All keys are written first, unless they are there already. */
   readonly fills: boolean;
-  /** Addresses of supervisors that run the cluster and its load, and how they are spoken to. */
+  /** Addresses of the supervisors that run the cluster and its load, followed by the login for them. */
   readonly on: readonly HostAndPort[];
   readonly user: string | undefined;
   readonly ca: string | undefined;
   readonly basePort: number;
-  /** A supervisor runs this process: it gets the figures, and says when the load is over. */
+  /** Whether a supervisor runs this process. The supervisor receives the figures and stops the load. */
   readonly isSupervised: boolean;
 }
 
@@ -64,13 +64,13 @@ Loads a running cluster and prints rate and latency.
   --bucket NAME       bucket to use (default: default)
   --clients N         connections (default 50)
   --pipeline N        requests each client has in flight (default 1)
-  --requests N        requests in all (default 100000)
+  --requests N        total requests (default 100000)
   --keys N            size of the key space (default 100000)
   --value-bytes N     size of a value (default 64)
   --read-ratio R      share of GET, 0 to 1; the rest is SET (default 0.5)
   --ycsb LETTER       a workload of YCSB, a to f: writes all keys first, then asks for 1000-byte values as it says
-  --skip-fill         the keys of --ycsb are there already
-  --distribution D    which keys are asked for: uniform, zipf (some far more often) or latest (default uniform, or that of --ycsb)
+  --skip-fill         do not write the keys of --ycsb first
+  --distribution D    key distribution: uniform, zipf (some far more often) or latest (default uniform, or that of --ycsb)
   --duration TIME     how long, as in 60s, instead of --requests; clients whose node ends go on with another one
   --rate N            open loop: N requests a second, whatever the answers do; latency counts from when a request was due
   --seed N            seed of the choice of keys (default 1)
@@ -79,7 +79,7 @@ Loads a running cluster and prints rate and latency.
                       for --duration (default 10s), and removes them (see quoin supervisor --help)
   --base-port N       Redis port of the first node that --on starts (default 7001)
   --user NAME         user of the supervisors, with the password in QUOIN_PASSWORD
-  --ca FILE           certificate of their authority, when they speak TLS (or QUOIN_CA)
+  --ca FILE           their CA certificate, if they use TLS (or QUOIN_CA)
   --json              one line of JSON, without a line for each second before it
 
 Example: quoin bench --url redis://127.0.0.1:7001 --clients 256 --pipeline 16 --read-ratio 0.9`;

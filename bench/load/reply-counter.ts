@@ -1,6 +1,6 @@
 /**
- * Counts whole RESP replies in a stream without building them: a load generator wants to know that an answer came and whether
- * it was an error, nothing else. Fed any pieces of the stream, it takes each byte once.
+ * Counts complete RESP replies in a stream without decoding them: a load generator only needs to know that a reply arrived and
+ * whether it was an error. The stream may be split anywhere, and each byte is read once.
  */
 
 const CARRIAGE_RETURN = 0x0d;
@@ -33,7 +33,7 @@ export class ReplyCounter {
     this.#onReply = onReply;
   }
 
-  /** Throws when the stream is no RESP. */
+  /** Throws if the stream is not RESP. */
   push(chunk: Buffer): void {
     let i = 0;
     while (i < chunk.length) {

@@ -1,4 +1,4 @@
-/** `--route`: which node each client asks, and for which keys, as clients of Redis Cluster know it. */
+/** `--route`: chooses the node and the keys of each client from the slot map, as Redis Cluster clients do. */
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
 import type { RespValue } from '../../src/client/transport/resp-reader.js';
@@ -13,13 +13,13 @@ export interface Target {
 }
 
 export interface RoutedTarget extends Target {
-  /** Not 0 for each slot whose keys the node is asked for. Absent: it is asked for all keys. */
+  /** Nonzero for each slot whose keys are sent to this node. Absent: all keys are. */
   readonly slots?: Uint8Array;
 }
 
 const TIMEOUT_MS = 10_000;
 
-/** Asks one of the nodes for the nodes of all slots. */
+/** Fetches the slot map from one node and returns the targets for the route. */
 export async function routedTargets(asked: Target, route: Route): Promise<readonly RoutedTarget[]> {
   const client = await RespClient.connect({ ...asked, timeoutMs: TIMEOUT_MS });
   try {

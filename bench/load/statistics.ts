@@ -24,7 +24,7 @@ export interface Latencies {
 }
 
 export interface Figures {
-  /** Operations that were answered, or given up. */
+  /** Number of operations that got a reply or were abandoned. */
   readonly requests: number;
   readonly errors: number;
   readonly latencyMs: Latencies;
@@ -48,7 +48,7 @@ function figuresOf(latencies: Histogram, errors: number): Figures {
   };
 }
 
-/** One kind of operations, as processes tell each other. */
+/** The statistics of one kind of operation, as sent between processes. */
 export interface Measured {
   readonly kind: string;
   readonly errors: number;
@@ -73,7 +73,7 @@ export class LoadStatistics {
     }
   }
 
-  /** What was measured since `earlier`, which is a part of this. */
+  /** Returns the difference to `earlier`, which is an earlier snapshot of these statistics. */
   since(earlier: LoadStatistics): LoadStatistics {
     const later = new LoadStatistics();
     later.add(this);

@@ -1,8 +1,8 @@
-/** A load that a supervisor runs (`src/cli/supervisor/load-process.ts`): it gets the figures, and ends the load. */
+/** A load run by a supervisor (`src/cli/supervisor/load-process.ts`), which receives the figures and stops the load. */
 import { runLoad } from './generator.js';
 import type { LoadOptions } from './options.js';
 
-/** The longest time that timers of Node.js have: 24 days. */
+/** The maximum delay of a Node.js timer: 24 days. */
 const FOREVER_MS = 2 ** 31 - 1;
 
 /** Returns the exit code. */
@@ -20,7 +20,7 @@ export async function runSupervised(options: LoadOptions): Promise<number> {
       },
     },
   );
-  // After what was sent.
+  // Disconnects only after the last figures were sent.
   if (process.connected) process.disconnect();
   return 0;
 }

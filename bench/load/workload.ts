@@ -1,7 +1,7 @@
 /**
- * What a load asks for. The workloads A to F are the core workloads of YCSB (https://github.com/brianfrankcooper/YCSB, folder
- * `workloads`), with two differences: a record is one value instead of ten fields, so an update writes all of it; and a scan gets keys
- * without values, in the order of their hashes.
+ * Generates the operations of a load. The workloads A to F are the core workloads of YCSB
+ * (https://github.com/brianfrankcooper/YCSB, folder `workloads`), with two differences: a record is one value instead of ten
+ * fields, so an update writes all of it; and a scan gets keys without values, in the order of their hashes.
  */
 import { slotOf, tokenOf } from '../../src/base/slots.js';
 import { encodeRequest } from './connection.js';
@@ -35,9 +35,9 @@ const MAX_SCAN_KEYS = 100;
 export interface Operation {
   readonly kind: OperationKind;
   readonly request: Buffer;
-  /** Follows when `request` has been answered; the answer to this one ends the operation. */
+  /** A second request, sent after the reply to `request`. Its reply completes the operation. */
   readonly followUp?: Buffer | undefined;
-  /** Of an insert: which one it is, counted from 0. */
+  /** For an insert, its number, counted from 0. */
   readonly insert?: number;
 }
 
@@ -68,7 +68,7 @@ export class Workload {
     this.#shares = Object.entries(options.mix.shares) as [OperationKind, number][];
   }
 
-  /** `slots`: those whose keys may be asked for; not 0 for each of them. */
+  /** Returns the next operation. `slots` is nonzero for each slot whose keys may be used. */
   next(slots?: Uint8Array): Operation {
     const { random } = this.#options;
     let key = keyName(this.#chooseKey());
@@ -98,7 +98,7 @@ export class Workload {
     }
   }
 
-  /** The operation has been answered, or never will be. */
+  /** Marks the operation as completed or abandoned. */
   finished({ insert }: Operation): void {
     if (insert === undefined) return;
     this.#insertedAhead.add(insert);

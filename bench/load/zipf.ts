@@ -5,7 +5,7 @@
 import { mix32 } from '../../src/base/slots.js';
 
 const EXPONENT = 0.99;
-/** From here on the sum below is as good as its integral. */
+/** Beyond this many terms, the sum in `zeta` is approximated by its integral. */
 const SUMMED_TERMS = 1000;
 /** YCSB draws scrambled ranks from this number of items, whatever the number of keys is. */
 const SCRAMBLED_ITEMS = 10_000_000_000;

@@ -1,5 +1,5 @@
 /**
- * Measures the effect of moving slots on clients. A quarter of all slots moves from one group to another while clients read and
+ * Measures the effect of a slot migration on clients. A quarter of all slots moves from one group to another while clients read and
  * write keys of all slots, in Quoin and in a Redis Cluster. Both are tested with the same client library.
  */
 import { setTimeout as delay } from 'node:timers/promises';

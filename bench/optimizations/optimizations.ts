@@ -22,23 +22,26 @@ import { estimate } from '../support/statistics.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 
 const PRELOADED = join(ROOT, 'dist', 'bench', 'without.js');
-/** Names a directory in the environment of the nodes. */
+/** The environment variable that passes the mirror directory to the nodes. */
 const MIRROR_VARIABLE = 'QUOIN_BENCH_MIRROR';
 
 interface Setup {
-  /** By node. Absent: three with the defaults. */
+  /** The settings of each node. Absent: three nodes with the defaults. */
   readonly nodes?: readonly (() => Settings)[];
   /** A switch of `bench/without.ts`. */
   readonly without?: string;
   /** Other options of `quoin bench`. */
   readonly options?: MachinesLoad['options'];
-  /** The last node hangs from the first second of each load on. The clients ask the others for what needs it, and are refused. */
+  /**
+   * Whether the last node hangs from the first second of each load. Clients use the other nodes, which reject requests that need
+   * it.
+   */
   readonly hangs?: boolean;
 }
 
 interface Optimization {
   readonly name: string;
-  /** Says what the clients do. */
+  /** A description of the client load. */
   readonly load: string;
   readonly clients: number;
   readonly options: MachinesLoad['options'];
@@ -156,7 +159,7 @@ async function measureSetup(
     return await withCluster({ plan, environment, say }, async (cluster) => {
       const asked = hangs ? cluster.nodes.slice(0, -1) : cluster.nodes;
       const load = { url: urlOf(asked), ...options, ...more };
-      // Reads find something then.
+      // Writes the keys first, so that the reads find them.
       if (options === READS)
         await cluster.load({ clients, options: { ...load, 'read-ratio': 0 }, durationMs });
       if (hangs)

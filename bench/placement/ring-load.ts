@@ -1,6 +1,6 @@
 /**
  * Calculates how evenly `ring` placement distributes keys over three machines, for several numbers of virtual nodes. Keys are
- * hashed to their slots, and no node is started. Other names of machines give other places on the ring. The result is the ring
+ * hashed to their slots, and no node is started. Other names of machines give other positions on the ring. The result is the ring
  * with the median deviation among many.
  */
 import { SLOT_COUNT, slotOf } from '../../src/base/slots.js';

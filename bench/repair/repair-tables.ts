@@ -76,7 +76,10 @@ export function slowReplicaTable(figures: readonly SlowReplicaFigures[]): Table[
   ];
 }
 
-/** What each kind of repair alone changes, as rows of the table of optimizations: its load, the quantity, and both without and with it. */
+/**
+ * Returns rows for the optimizations table: for each kind of repair alone, the load, the quantity, and its value without and with
+ * that repair.
+ */
 export function repairSummary(repair: readonly RepairFigures[]): readonly (readonly string[])[] {
   const [without, ...others] = repair;
   if (without === undefined) return [];

@@ -1,4 +1,4 @@
-/** A script as rate limiters for Redis send it: it counts a request for a key, and says how long the key's time still runs. */
+/** A typical Redis rate limiter script. It counts a request for a key and returns the key's remaining TTL. */
 import { redisCli } from './redis-cli.js';
 
 const SOURCE = `
@@ -16,7 +16,7 @@ const SECONDS = 60;
 /** For loads with a single key. */
 export const HOT_KEY = 'limit:hot';
 
-/** Makes the script known to a server. Returns the words of a call for a key. */
+/** Loads the script into a server. Returns a function that builds the command for a key. */
 export async function loadLimiterScript(port: number): Promise<(key: string) => string[]> {
   const hash = await redisCli(port, 'SCRIPT', 'LOAD', SOURCE);
   return (key) => ['EVALSHA', hash, '1', key, String(POINTS), String(SECONDS)];

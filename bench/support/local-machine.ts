@@ -13,7 +13,7 @@ interface LocalMachine extends Machines {
   stop(): Promise<void>;
 }
 
-/** Leaves free ports for this number of nodes, which inherit the environment. */
+/** Starts a supervisor with free ports for this number of nodes. The nodes inherit `environment`. */
 async function startLocalMachine(
   nodes: number,
   environment: Readonly<Record<string, string>>,
@@ -39,7 +39,7 @@ async function startLocalMachine(
 export interface ClusterOptions {
   /** Absent: this machine. */
   readonly machines?: Machines | undefined;
-  /** What runs on how many machines. */
+  /** Plans the nodes for the given number of machines. */
   readonly plan: (machines: number) => readonly PlannedNode[];
   /** For nodes on this machine. */
   readonly environment?: Readonly<Record<string, string>>;

@@ -6,7 +6,7 @@ export interface Line {
   readonly name: string;
   /** The margin is drawn as a line up and down from y. */
   readonly points: readonly Point[];
-  /** So that a line below it shows. */
+  /** Draws the line dashed, so that a line underneath stays visible. */
   readonly isDashed?: boolean;
 }
 
@@ -23,7 +23,7 @@ const [WIDTH, HEIGHT, LEFT, RIGHT, TOP, BOTTOM] = [720, 360, 60, 200, 40, 50];
 const COLOURS = ['#c2410c', '#2563eb', '#a16207', '#0f766e', '#7e22ce'];
 const STEPS_Y = 5;
 
-/** The least round number that is not below. */
+/** Rounds up to one significant digit. */
 function roundedUp(value: number): number {
   const unit = 10 ** Math.floor(Math.log10(value));
   return Math.ceil(value / unit) * unit;
@@ -34,7 +34,7 @@ export function plot({ title, x, ticks, lines }: Plot): string {
   const xs = [...new Set(points.map(([at]) => at))].sort((left, right) => left - right);
   const [least, most] = [xs[0]!, xs.at(-1)!];
   const top = roundedUp(Math.max(...points.map(([, value, margin = 0]) => value + margin)));
-  // Bars stand around the middle of their name's part.
+  // Bars are centered on their label's section of the axis.
   const xOf = (at: number): number =>
     LEFT +
     (ticks === undefined ? (at - least) / (most - least) : (at + 0.5) / ticks.length) *

@@ -3,7 +3,10 @@ import type { Sample, Workload } from '../systems/system.js';
 import { HOT_KEY, loadLimiterScript } from './limiter-script.js';
 import { runProcess } from './processes.js';
 
-/** Returns the arguments for a workload, without the program's name. `command`: the words of one that redis-benchmark does not have. */
+/**
+ * Returns the arguments for a workload, without the program's name. `command`: the arguments of a command that redis-benchmark
+ * does not have.
+ */
 export function redisBenchmarkArgs(
   port: number,
   workload: Workload,

@@ -35,7 +35,7 @@ export function summarize(samples: readonly number[]): Summary {
 /** Quantiles of Student's t distribution for 95 % intervals, from one degree of freedom on. */
 const STUDENT = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228];
 
-/** The quantile, which is close to this sum beyond the table. */
+/** Returns the quantile from the table, or an approximation beyond it. */
 const studentOf = (freedom: number): number => STUDENT[freedom - 1] ?? 1.96 + 2.5 / freedom;
 
 export interface Estimate {

@@ -5,10 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 const PAUSE_PER_REQUEST_TIME = 3;
 const MAX_PAUSE_MS = 1000;
 
-/**
- * Repeats a question until the answer is not undefined. After the deadline it rejects with the description of the condition and
- * the last error.
- */
+/** Polls until the result is not undefined. After the deadline it rejects with the description of the condition and the last error. */
 export async function waitFor<T>(
   what: string,
   timeoutMs: number,

@@ -1,6 +1,6 @@
 /**
  * etcd from Debian, with three members. Its clients may talk to all members (which forward to the leader) or only to the leader,
- * over few or many connections. Each turn begins with short trials, and the way with the best result for etcd is measured.
+ * over few or many connections. Each run begins with short trials, and the setup with the best result for etcd is measured.
  */
 import { runProcess } from '../support/processes.js';
 import { buildEtcdLoad, EtcdCluster } from './etcd-cluster.js';

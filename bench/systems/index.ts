@@ -1,4 +1,4 @@
-/** All systems, in the order of their turns. */
+/** All systems, in the order in which they run. */
 import { bare } from './bare.js';
 import { etcd } from './etcd.js';
 import { nats } from './nats.js';

@@ -4,7 +4,7 @@
  */
 import { connect, type Socket } from 'node:net';
 
-/** Called with the payload, or with the status when the server refuses. */
+/** Called with the payload, or with the status when the server rejects the request. */
 type Answer = (payload: Buffer, refusal: string | undefined) => void;
 
 const ANSWER_TIMEOUT_MS = 2000;
@@ -102,7 +102,7 @@ export class NatsClient {
     const number = Number(subject.slice(subject.lastIndexOf('.') + 1));
     const answer = this.#answers.get(number);
     this.#answers.delete(number);
-    // A refusal is a header with a status, as in `NATS/1.0 503`.
+    // A rejection is a header with a status, as in `NATS/1.0 503`.
     answer?.(payload, /^NATS\/1\.0 (\d{3}.*)/.exec(header)?.[1]);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * A store to measure: Quoin or one of its competitors. A system is started again for each of its turns, so that it has the
+ * A store to measure: Quoin or one of its competitors. A system is started again for each round, so that it has the
  * machine to itself, and is loaded by the client that suits it best.
  */
 import type { SyncMode } from '../../src/log/types.js';
@@ -28,7 +28,7 @@ export interface RunningSystem {
   stop(): Promise<void>;
 }
 
-/** In the order of their turns. */
+/** Listed in the order in which they run. */
 export const SYSTEM_NAMES = [
   'quoin',
   'quoin-default',

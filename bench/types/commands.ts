@@ -4,15 +4,15 @@ import { runProcess } from '../support/processes.js';
 import { parseRedisBenchmark } from '../support/redis-benchmark.js';
 
 export const CLIENTS = 50;
-/** redis-benchmark puts a number of twelve digits in its place. */
+/** redis-benchmark replaces this placeholder with a twelve-digit number. */
 export const RANDOM = '__rand_int__';
-/** The first run of a load has this many requests, and tells the rate. */
+/** Number of requests in a load's first run, which estimates the rate. */
 export const FIRST_REQUESTS = 1000;
 
 export interface Commands {
-  /** They are sent side by side, and share the clients and the requests. */
+  /** The commands run concurrently and share the clients and the requests. */
   readonly commands: readonly (readonly string[])[];
-  /** Random numbers are below this one. */
+  /** Exclusive upper bound of the random numbers. */
   readonly range: number;
 }
 

@@ -1,13 +1,13 @@
 /**
- * Checks that all replicas of a group adopt a migrated slot with the same records. A comparison at the end of a run misses a wrong
- * copy that a snapshot or the next migration has replaced by then.
+ * Checks that all replicas of a group import a migrated slot with the same records. A comparison at the end of a run would miss a
+ * wrong copy that a snapshot or the next migration has replaced by then.
  */
 import { SimulationViolation } from './violation.js';
 
 export class AdoptedSlots {
   readonly #first = new Map<string, { readonly node: string; readonly fingerprint: number }>();
 
-  /** `adoption` names the slot and the log entry that adopts it. */
+  /** `adoption` identifies the slot and the log entry that imports it. */
   adopted(node: string, adoption: string, fingerprint: number): void {
     const first = this.#first.get(adoption);
     if (first === undefined) this.#first.set(adoption, { node, fingerprint });

@@ -1,5 +1,5 @@
 /**
- * The promises of an eventual bucket for one key, checked with the versions of its writes and reads (Dynamo's quorums; Vogels,
+ * The guarantees of an eventual bucket for one key, checked with the versions of its writes and reads (Dynamo's quorums; Vogels,
  * "Eventually Consistent", 2009, for the guarantees of a session):
  *
  * - a read finds a value that was written to the key, with the version that its write got;
@@ -27,7 +27,7 @@ import { SimulationViolation } from './violation.js';
 interface LostReplica {
   readonly node: string;
   readonly atMs: number;
-  /** The disk may have held any key, regardless of the present replicas. */
+  /** Whether the disk may have held any key, regardless of the current replicas. */
   readonly heldAny?: boolean;
 }
 
@@ -111,7 +111,7 @@ export interface EventualKeysOptions {
   readonly evictsWithW?: number | undefined;
   readonly history: ReplicaHistory;
   readonly membersOf: (key: string) => readonly string[];
-  /** Returns the tolerance for the life of a key that was written at this time. */
+  /** Returns the tolerance for the TTL of a key that was written at this time. */
   readonly lifeToleranceMs: (writtenMs: number) => number;
 }
 
@@ -165,7 +165,7 @@ export class EventualKeys {
     return write;
   }
 
-  /** An attempt with this version may have been done; the write will be repeated. */
+  /** Records that an attempt with this version may have succeeded. The write will be retried. */
   inDoubt(write: EventualWrite, version: number): void {
     write.keptVersion = version;
   }

@@ -1,6 +1,6 @@
 /**
  * Checks that logs agree (state machine safety, section 5.4.3 of the Raft paper): all replicas commit the same entry at one index
- * of a group, and each life of a replica commits in order, without gaps.
+ * of a group, and each incarnation of a replica commits in order, without gaps.
  *
  * A primary commits alone, and a later primary may have another entry at the same index. But there is only one entry for each
  * index and term, so the log of a follower is a prefix of its primary's. The exception is an entry whose only copy was damaged: the

@@ -1,6 +1,6 @@
 /**
  * Checks that each slot has one owner: all nodes with a cluster map of the same epoch have the same map, each slot belongs to one
- * existing group with members, and a node's epoch never decreases within one life.
+ * existing group with members, and a node's epoch never decreases between restarts.
  */
 import type { ClusterMap } from '../../src/cluster/map.js';
 import { SimulationViolation } from './violation.js';
@@ -17,7 +17,7 @@ export class SlotOwnership {
   readonly #epochs = new Map<string, number>();
   readonly #seen = new WeakSet<ClusterMap>();
 
-  /** `life` identifies a node together with one of its lives. */
+  /** `life` identifies a node between two restarts. */
   holds(life: string, map: ClusterMap): void {
     const known = this.#epochs.get(life);
     if (known !== undefined && map.epoch < known)

@@ -1,4 +1,4 @@
-/** Thrown by a checker when the simulated cluster has broken one of its promises. */
+/** Thrown by a checker when the simulated cluster has violated one of its guarantees. */
 export class SimulationViolation extends Error {
   override readonly name = 'SimulationViolation';
   readonly checker: string;

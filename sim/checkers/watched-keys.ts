@@ -1,9 +1,9 @@
 /**
- * What a watcher knows of a bucket, from its events alone, and whether it may have got them: no change is missed, none comes twice, and
- * those of a key are in order.
+ * Rebuilds a watcher's view of a bucket from its events alone, and checks those events: no change is missed, none is delivered
+ * twice, and the changes of a key are in order.
  *
- * Keys that are only incremented show gaps: each change makes them greater by one. A watcher that is told to begin again may know
- * anything after that, as long as it is what the bucket has.
+ * Counter keys reveal gaps, because each change increments them by one. After a reset the watcher may see any state, as long as
+ * it matches the bucket.
  */
 import type { WatchEvent } from '../../src/server/watches/watch.js';
 import { SimulationViolation } from './violation.js';
@@ -16,7 +16,7 @@ interface KnownKey {
 export class WatchedKeys {
   readonly #keys = new Map<string, KnownKey>();
   readonly #isCounter: (key: string) => boolean;
-  /** The watcher has all keys of the bucket, and not only those that have changed. */
+  /** Whether the watcher has all keys of the bucket, not only those that have changed. */
   isWhole = false;
   changes = 0;
   resets = 0;
@@ -48,12 +48,12 @@ export class WatchedKeys {
     }
   }
 
-  /** Returns undefined when the key is absent, or when the watcher has not heard of it. */
+  /** Returns undefined when the key is absent, or when the watcher has no event for it. */
   valueOf(key: string): string | undefined {
     return this.#keys.get(key)?.value;
   }
 
-  /** The keys that the watcher should know, which include `others` if it has been told all keys. */
+  /** Returns the keys that the watcher should know, including `others` if it has received a full snapshot. */
   names(others: readonly string[]): string[] {
     return [...new Set([...this.#keys.keys(), ...(this.isWhole ? others : [])])];
   }

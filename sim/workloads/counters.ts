@@ -47,7 +47,7 @@ interface Counter {
   acknowledged: number;
   doubtful: number;
   readonly numbers: Set<number>;
-  /** The highest of them. */
+  /** The highest of `numbers`. */
   latest: number;
 }
 

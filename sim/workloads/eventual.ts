@@ -1,6 +1,6 @@
 /**
  * Keys of an eventual bucket, which are read, written and deleted through any node, with quorums of any size. There are two
- * kinds: hot keys, which many clients change at the same time, and keys with a short life, which are written, deleted or left to
+ * kinds: hot keys, which many clients change at the same time, and short-lived keys, which are written, deleted or left to
  * expire, and then only read. Those must not come back, even if a replica was away for a long time.
  *
  * Every value is written once. `sim/checkers/eventual-keys.ts` defines the allowed results of reads.
@@ -18,7 +18,7 @@ const HOT_SHARE = 0.75;
 /** After this number of operations a hot key is no longer used, deleted or not. */
 const OPERATIONS_PER_KEY = 30;
 const LIVING_KEYS = 6;
-/** Number of keys with an ended life that are still read. */
+/** Number of retired keys that are still read. */
 const REMEMBERED = 40;
 /** Fraction of requests with a quorum of their own. */
 const CHOICE_RATE = 0.4;
@@ -32,7 +32,7 @@ export interface EventualWorkloadOptions {
   readonly w: number;
   /** Reads without an r of their own end with the first replica that has the key. */
   readonly firstFound: boolean;
-  /** Fraction of requests that read keys whose life has ended. */
+  /** Fraction of requests that read retired keys. */
   readonly pastReadRate: number;
   /** Persistent clients repeat their writes. */
   readonly repeatsWrites: boolean;
@@ -40,7 +40,7 @@ export interface EventualWorkloadOptions {
   readonly judgeVersion: (version: number, w: number) => void;
 }
 
-/** A key with a short life. */
+/** A short-lived key. */
 interface ShortLife {
   readonly key: string;
   writes: number;
@@ -195,7 +195,7 @@ export class EventualWorkload implements Workload {
   }
 }
 
-/** Parses an answer of `quoin.get`. Version 0 means that there is no record. */
+/** Parses a reply of `quoin.get`. Version 0 means that there is no record. */
 export function recordOf(reply: Reply): { readonly value: string | null; readonly version: number } {
   if (reply === null) return { value: null, version: 0 };
   if (!Array.isArray(reply)) throw new TypeError('expected value and version');

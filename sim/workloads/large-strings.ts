@@ -1,6 +1,6 @@
 /**
- * Strings that are long enough to be stored in pieces. Each consists of blocks, which SET and APPEND write once. A read must find only
- * whole blocks, none of them twice, and none of a write that has failed.
+ * Strings that are long enough to be stored in chunks. Each consists of blocks, which SET and APPEND write once. A read must find
+ * only whole blocks, none of them twice, and none of a write that has failed.
  */
 import { SimulationViolation } from '../checkers/violation.js';
 import { type Answer, type SimulatedClient, textOf } from '../client.js';
@@ -8,7 +8,7 @@ import type { FinalRead, Workload } from './workload.js';
 
 export const LARGE_KEYS = ['large-0', 'large-1', 'large-2'];
 
-/** Blocks have different lengths, so that they begin anywhere in a piece. */
+/** Blocks have different lengths, so that they begin anywhere in a chunk. */
 function blockOf(number: number): string {
   return `${`${number},`.repeat(60 + (number % 41))};`;
 }

@@ -1,6 +1,7 @@
 /**
- * Clients that take a lock and write under its token, in a bucket whose keys live together. Some are paused between two writes for longer than their lease
- * lasts, and go on as if nothing had happened. Once a write under one token was carried out, none under an earlier one may be.
+ * Clients that acquire a lock and write with its fencing token, in a bucket whose keys live together. Some pause between two
+ * writes for longer than their lease, and then continue unaware. Once a write with one token was applied, no write with an
+ * earlier token may be applied.
  */
 import { lockKeyOf } from '../../src/store/locks.js';
 import { registeredCommand } from '../../src/store/registry.js';
@@ -13,16 +14,16 @@ import type { FinalRead, Workload } from './workload.js';
 const NAMES = ['door', 'window'] as const;
 const LEASE_MS = 400;
 const LOOK_MEAN_MS = 40;
-/** Then a client that waits gives up. */
+/** A waiting client gives up after this many polls. */
 const MOST_LOOKS = 50;
 const MOST_WRITES = 5;
 const WORK_MEAN_MS = 30;
 const PAUSE_RATE = 0.2;
 const PAUSE_MEAN_MS = 1500;
-/** Such a client dies with its lock. */
+/** Probability that a client dies without releasing its lock. */
 const DEATH_RATE = 0.2;
 
-/** A write that was carried out. */
+/** A write that was applied. */
 interface Written {
   readonly token: number;
   readonly version: number;
@@ -34,7 +35,7 @@ const keyOf = (name: string): string => `behind-${name}`;
 export class LockWorkload implements Workload {
   readonly name = 'locks';
   operations = 0;
-  /** In the order of their versions. */
+  /** The applied writes of each lock, ordered by version. */
   readonly #written = new Map<string, Written[]>(NAMES.map((name) => [name, []]));
 
   operate(client: SimulatedClient, done: () => void): void {
@@ -43,7 +44,7 @@ export class LockWorkload implements Workload {
     this.#look(client, name, 0, MOST_LOOKS, done);
   }
 
-  /** Joins the queue (token 0) or keeps the place in it, until the lock is held. */
+  /** Joins the wait queue (token 0) or renews the entry in it, until the lock is held. */
   #look(client: SimulatedClient, name: string, token: number, looksLeft: number, done: () => void): void {
     const args = [lockKeyOf(Buffer.from(name)), String(token), String(LEASE_MS)];
     client.write('quoin.lock', args, (answer) => {

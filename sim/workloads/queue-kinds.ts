@@ -1,4 +1,4 @@
-/** The commands by which a list, a sorted set and a stream with a group serve as a queue. */
+/** The commands that use a list, a sorted set, or a stream with a consumer group as a queue. */
 import { isArrayReply, MapReply, type Reply } from '../../src/store/reply.js';
 import { type SimulatedClient, textOf } from '../client.js';
 
@@ -7,14 +7,14 @@ export type Words = readonly [string, ...string[]];
 
 export interface QueueKind {
   readonly key: string;
-  /** Has to be carried out once before anything can be taken. */
+  /** A command that must run once before elements can be taken. */
   readonly creation?: Words;
   put(element: string, number: number): Words;
-  /** Takes one element, and waits for it. 0: without a limit. */
+  /** Returns the command that blocks until it takes one element. A timeout of 0 means no limit. */
   take(timeoutMs: number, consumer: string): Words;
-  /** The element in a reply to `take` that is not nil. */
+  /** Extracts the element from a non-nil reply to `take`. */
   elementIn(reply: Reply): string;
-  /** Reads the elements that can still be taken; undefined: there was no answer. */
+  /** Reads the remaining elements. `done` gets undefined if there was no reply. */
   readRest(client: SimulatedClient, done: (elements: readonly string[] | undefined) => void): void;
 }
 
@@ -70,7 +70,7 @@ function stream(key: string): QueueKind {
     readRest(client, done) {
       client.read('xinfo', ['GROUPS', key], (groups) => {
         if (groups.kind !== 'reply') return done(groups.reply?.code === 'WRONG_ARGUMENTS' ? [] : undefined);
-        // Behind the name, the consumers and the pending entries comes the last delivered id.
+        // The last delivered id follows the name, the consumers and the pending entries.
         const deliveredId = textOf(at(groups.reply, 0, 7)) ?? '0-0';
         client.read('xrange', [key, `(${deliveredId}`, '+'], (entries) =>
           done(

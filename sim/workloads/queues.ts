@@ -1,9 +1,9 @@
 /**
- * Queues in a list, a sorted set and a stream, whose consumers wait at any node, with time-outs or until they are ended. Each element is
- * delivered at most once, and is lost only with a taking whose outcome is unknown. A consumer notes what it gets in a hash, and a producer
- * what it has put in a set: neither loses anything.
+ * Queues in a list, a sorted set and a stream, whose consumers block at any node until they time out or are cancelled. Each
+ * element is delivered at most once, and is lost only by a pop whose outcome is unknown. Consumers record what they receive in a
+ * hash, and producers record what they push in a set; neither may lose anything.
  *
- * Some *sleepers* wait through all faults for a list that stays empty. At the end each must be woken by a push.
+ * Some *sleepers* block through all faults on a list that stays empty. At the end a push must wake each of them.
  */
 import type { RunningWait } from '../../src/server/waits/wait.js';
 import { registeredCommand } from '../../src/store/registry.js';
@@ -23,17 +23,17 @@ export const QUEUE_KEYS = [...QUEUE_KINDS.map(({ key }) => key), RECEIPTS, ORDER
 const MOST_SLEEPERS = 4;
 /** Less than the interval at which waits are renewed, which would hide a lost wake-up. */
 const WOKEN_WITHIN_MS = 4000;
-/** A wait has to end by itself, or with its process. */
+/** Effectively no client timeout: a blocking command must end by itself or with its process. */
 const NEVER_MS = 1e9;
 
 interface Queue {
   readonly kind: QueueKind;
-  /** Acknowledged, and not taken as far as is known. */
+  /** Elements whose push was acknowledged and that are not known to be taken. */
   readonly inside: Set<string>;
-  /** Putting them may have happened or not. */
+  /** Elements whose push has an unknown outcome. */
   readonly doubtful: Set<string>;
   readonly taken: Set<string>;
-  /** Takings without an answer: each may have removed one element. */
+  /** Number of pops without a reply. Each may have removed one element. */
   unknownTakings: number;
 }
 
@@ -48,7 +48,7 @@ export class QueueWorkload implements Workload {
     taken: new Set(),
     unknownTakings: 0,
   }));
-  /** The elements whose notes were acknowledged. */
+  /** The elements whose receipts were acknowledged. */
   readonly #receipts = new Set<string>();
   readonly #orders = new Set<string>();
   #sleepers = 0;
@@ -107,7 +107,7 @@ export class QueueWorkload implements Workload {
     });
   }
 
-  /** Lets a command wait at any node. After `endAfterMs` it is ended, as by the end of its connection. */
+  /** Runs a blocking command at any node. After `endAfterMs` it is cancelled, as if its connection had closed. */
   #wait(
     client: SimulatedClient,
     [name, ...args]: Words,

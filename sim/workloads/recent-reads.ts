@@ -1,6 +1,6 @@
 /**
- * Counters that only grow, read from replicas with a limit on the age of the answer. It must include every increment that was
- * acknowledged at least that long before the read began.
+ * Counters that only grow, read from replicas with bounded staleness. A read must include every increment that was acknowledged
+ * at least that long before it began.
  */
 import { SimulationViolation } from '../checkers/violation.js';
 import { integerOf, type SimulatedClient, textOf } from '../client.js';

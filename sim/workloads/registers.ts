@@ -31,7 +31,7 @@ export class RegisterWorkload implements Workload {
     for (let i = 0; i < LIVE_KEYS; i++) this.#live.push(this.#newKey());
   }
 
-  /** Keys that clients use at present. */
+  /** Keys that clients currently use. */
   get liveKeys(): readonly string[] {
     return this.#live;
   }

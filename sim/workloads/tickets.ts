@@ -1,6 +1,6 @@
 /**
- * Tickets that are put into sets, and taken out again by SPOP. Each is taken at most once, and none is lost: at the end all that were put
- * there and not taken are in their set.
+ * Tickets that are added to sets and removed by SPOP. Each is taken at most once, and none is lost: at the end, every ticket that
+ * was added and not taken is in its set.
  */
 import { type Reply, SetReply } from '../../src/store/reply.js';
 import { SimulationViolation } from '../checkers/violation.js';
@@ -12,12 +12,12 @@ export const TICKET_KEYS = ['tickets-0', 'tickets-1', 'tickets-2'];
 
 interface Box {
   readonly key: string;
-  /** Acknowledged, and not taken as far as is known. */
+  /** Tickets whose SADD was acknowledged and that are not known to be taken. */
   readonly inside: Set<string>;
-  /** Their SADD or SPOP may have happened or not. */
+  /** Tickets whose SADD or SPOP has an unknown outcome. */
   readonly doubtful: Set<string>;
   readonly taken: Set<string>;
-  /** Takings without an answer: each may have removed one ticket. */
+  /** Number of SPOP calls without a reply. Each may have removed one ticket. */
   unknownTakings: number;
 }
 

@@ -11,7 +11,7 @@ import { type SimulatedClient, textOf } from '../client.js';
 import type { Swarm } from '../swarm.js';
 import type { FinalRead, Workload } from './workload.js';
 
-/** In one slot, unless the keys of the bucket live together: then they need not have a tag. */
+/** Returns the account keys. A hash tag puts them in one slot, unless the keys of the bucket live together anyway. */
 export function accountsOf({ keysTogether }: Pick<Swarm, 'keysTogether'>): readonly string[] {
   return ['a', 'b', 'c', 'd'].map((name) => `${keysTogether ? 'bank' : '{bank}'}:${name}`);
 }

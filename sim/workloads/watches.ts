@@ -1,7 +1,8 @@
 /**
- * Clients that watch all keys of the default bucket: at any node for a while, then at another one from where they were. Some take their
- * events slowly. `WatchedKeys` checks what they get, and in the end each must know what the bucket has. Again and again each asks for everything
- * that was acknowledged before, as caches do, and must have it when the node says so. Unless the faults of the run can cost every member its history, no watcher may be reset.
+ * Clients that watch all keys of the default bucket: at one node for a while, then at another one from their last position. Some
+ * consume their events slowly. `WatchedKeys` checks the events, and at the end each watcher's view must match the bucket. Like a
+ * cache, each watcher repeatedly asks to catch up with all writes acknowledged so far, and must have them when the node confirms
+ * it. No watcher may be reset, unless the faults of the run can cost every member its history.
  */
 import { PositionTexts, type WatchPosition } from '../../src/server/watches/position.js';
 import type { Watch, WatchEvent } from '../../src/server/watches/watch.js';
@@ -55,7 +56,7 @@ class Watcher {
     this.#counters = counters;
   }
 
-  /** Watches at one node for this time. */
+  /** Watches at one node for `forMs`. */
   watch(client: SimulatedClient, forMs: number, isSlow: boolean, done: () => void): void {
     const nodes = this.#cluster.running();
     const node = nodes.length === 0 ? undefined : client.random.pick(nodes);
@@ -74,7 +75,7 @@ class Watcher {
     const bucket = server?.data.bucketByName('default');
     if (server === undefined || bucket === undefined) return;
     const texts = new PositionTexts(server.status.map()!.clusterId, bucket.id);
-    /** What the watcher has asked for. */
+    /** The acknowledged counter values when the watcher asked to catch up. */
     let sought: ReturnType<CounterWorkload['latest']> | undefined;
     const seek = (): void => {
       if (isOver) return;
@@ -114,11 +115,11 @@ class Watcher {
     seek();
   }
 
-  /** The watcher was told that it has everything that was acknowledged when it asked. */
+  /** Checks a watcher that was told that it has every write acknowledged before its request. */
   #compare(due: ReturnType<CounterWorkload['latest']>): void {
     for (const { key, latest } of due) {
       const known = this.keys.valueOf(key);
-      // What has not changed since it began, it need not know.
+      // A watcher need not know keys that have not changed since it started.
       if (known !== undefined && Number(known) < latest)
         throw new SimulationViolation(
           'watches',

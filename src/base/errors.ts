@@ -22,7 +22,7 @@ interface ErrorDefinition {
  * nodes that this node is a new member.
  */
 export const LOST_DATA_REMEDY =
-  'When that cannot be done, remove the whole data directory and start the node: while a majority of the other nodes has its data, they give this one everything back (docs/backups.md).';
+  'When that cannot be done, remove the whole data directory and start the node: while a majority of the other nodes has its data, they restore all of it to this node (docs/backups.md).';
 
 export const ERRORS = {
   // Requests
@@ -45,7 +45,7 @@ export const ERRORS = {
     http: 404,
     definite: true,
     retriable: false,
-    remedy: 'Ask the node what it knows: COMMAND DOCS, or help in redis-cli.',
+    remedy: 'List the supported commands with COMMAND DOCS, or with help in redis-cli.',
   },
   KEY_TOO_LARGE: {
     resp: 'ERR',
@@ -74,14 +74,14 @@ export const ERRORS = {
     definite: false,
     retriable: false,
     remedy:
-      "Ask for fewer keys in one request, or ask the node that leads the keys' slot. What the request was to write is written.",
+      "Request fewer keys at a time, or send the request to the leader of the keys' slot. The request's writes have been applied.",
   },
   NO_SCRIPT: {
     resp: 'NOSCRIPT',
     http: 404,
     definite: true,
     retriable: false,
-    remedy: 'Send the script itself with EVAL; clients do so by themselves.',
+    remedy: 'Send the source of the script with EVAL; clients do so automatically.',
   },
   SCRIPT_LIMIT: {
     resp: 'ERR',
@@ -104,14 +104,14 @@ export const ERRORS = {
     http: 412,
     definite: true,
     retriable: false,
-    remedy: 'Read the key again and repeat with its present version.',
+    remedy: 'Read the key again and retry with its current version.',
   },
   LOCK_LOST: {
     resp: 'LOCKLOST',
     http: 409,
     definite: true,
     retriable: false,
-    remedy: 'Stop the work that needed the lock: another one may hold it. Take the lock again to go on.',
+    remedy: 'Stop the work that needed the lock: another client may hold it. Acquire the lock again to continue.',
   },
   PROTOCOL_ERROR: {
     resp: 'ERR',
@@ -162,7 +162,7 @@ export const ERRORS = {
     http: 501,
     definite: true,
     retriable: false,
-    remedy: 'Use a bucket whose replication or engine has it.',
+    remedy: 'Use a bucket whose replication or engine supports it.',
   },
   READ_MODIFY_WRITE: {
     resp: 'ERR',
@@ -177,7 +177,7 @@ export const ERRORS = {
     http: 503,
     definite: true,
     retriable: true,
-    remedy: 'Fewer replicas can be reached than the request asked for; retry, or ask for fewer.',
+    remedy: 'Fewer replicas are reachable than the request requires; retry, or require fewer.',
   },
   NOT_COORDINATOR: {
     resp: 'TRYAGAIN',
@@ -193,7 +193,7 @@ export const ERRORS = {
     definite: true,
     retriable: true,
     remedy:
-      'Retry. If it lasts, nodes disagree on the time: set the wall clocks of their machines right, then restart the nodes whose clocks were wrong, one by one.',
+      'Retry. If the error persists, nodes disagree on the time: correct the wall clocks of their machines, then restart the nodes whose clocks were wrong, one by one.',
   },
   NO_LEADER: {
     resp: 'CLUSTERDOWN',
@@ -222,7 +222,7 @@ export const ERRORS = {
     definite: false,
     retriable: false,
     remedy:
-      'Give the write a version above the one that the message names, unless an earlier attempt may have been done: then read the key and decide.',
+      'Give the write a version above the one that the message names, unless an earlier attempt may have been applied: then read the key and decide.',
   },
   TIMEOUT: {
     resp: 'TRYAGAIN',
@@ -314,7 +314,7 @@ export const ERRORS = {
     http: 409,
     definite: true,
     retriable: false,
-    remedy: 'No slot has begun to move. Do what the message says, then ask again.',
+    remedy: 'No slot migration has started. Do what the message says, then retry.',
   },
   LOST_DISK: {
     resp: 'ERR',
@@ -337,7 +337,7 @@ export const ERRORS = {
     definite: true,
     retriable: true,
     remedy:
-      'Make room on the disks of the nodes that `quoin cluster status` names; writes go on by themselves then. Reads and deletions go on meanwhile.',
+      'Free disk space on the nodes that `quoin cluster status` names; writes then resume automatically. Reads and deletions still work.',
   },
   TOO_FEW_REPLICAS: {
     resp: 'NOREPLICAS',
@@ -366,7 +366,7 @@ export const ERRORS = {
     http: 500,
     definite: true,
     retriable: false,
-    remedy: `Start the node again: it rebuilds its store from what can be read, and the other nodes give the rest. When it refuses to start, put back a copy of its whole directory that was made after it had stopped; one that is too old is refused. ${LOST_DATA_REMEDY}`,
+    remedy: `Start the node again: it rebuilds its store from what can be read, and fetches the rest from the other nodes. When it refuses to start, put back a copy of its whole directory that was made after it had stopped; one that is too old is refused. ${LOST_DATA_REMEDY}`,
   },
   WRITE_INTERRUPTED: {
     resp: 'ERR',
@@ -375,7 +375,7 @@ export const ERRORS = {
     // A retry with the same session and sequence number gets the same response.
     retriable: false,
     remedy:
-      'The first pieces of a large value were removed before the last one arrived, for example by a flush. Nothing was written: send it as a new write.',
+      'The first chunks of a large value were removed before the last one arrived, for example by a flush. Nothing was written: send it as a new write.',
   },
   VALUE_DAMAGED: {
     resp: 'ERR',
@@ -383,7 +383,7 @@ export const ERRORS = {
     definite: true,
     retriable: true,
     remedy:
-      'A stored record fails its checksum. It is repaired as soon as another replica can give it. When no replica has it any more, which the log of the node says, write the key again or delete it.',
+      'A stored record fails its checksum. It is repaired as soon as another replica can supply it. When no replica has it any more, which the log of the node says, write the key again or delete it.',
   },
   SYNC_FAILED: {
     resp: 'ERR',
@@ -397,7 +397,7 @@ export const ERRORS = {
     http: 507,
     definite: false,
     retriable: false,
-    remedy: 'Free disk space, or raise the quota. A node that still runs continues by itself.',
+    remedy: 'Free disk space, or raise the quota. A node that is still running resumes automatically.',
   },
   DISK_FAILED: {
     resp: 'ERR',
@@ -433,7 +433,7 @@ export const ERRORS = {
     http: 503,
     definite: true,
     retriable: true,
-    remedy: 'Make the backup again; the one that was begun is of no use.',
+    remedy: 'Run the backup again; the incomplete one cannot be used.',
   },
   BACKUP_DAMAGED: {
     resp: 'ERR',

@@ -9,7 +9,7 @@
  *
  * Invariants:
  * - the mapping of a bucket never changes;
- * - the position of a key within its slot, the low 34 bits of its token (key hash), depends only on the key.
+ * - the position of a key within its slot, the low 34 bits of its key hash, depends only on the key.
  *
  * Eventual buckets are always spread, so their code uses the functions of `slots.ts` directly.
  */
@@ -55,14 +55,14 @@ export class KeyPlaces {
     return this.areTogether ? this.#slot : slotInKey(bytes, start);
   }
 
-  /** The token of the key in bytes [start, end). */
+  /** Returns the key hash of the key in bytes [start, end). */
   tokenOf(bytes: Uint8Array, start = 0, end = bytes.length): number {
     if (this.#slot === NO_SLOT) return tokenOf(bytes, start, end);
     const hash = this.areTogether ? hash32(bytes, start, end) : hashElementKey(bytes, start, end);
     return firstTokenOfSlot(this.slotOf(bytes, start, end)) + hash * 4;
   }
 
-  /** The lowest token that a key of the bucket can have. */
+  /** The lowest key hash that a key of the bucket can have. */
   get firstToken(): number {
     return this.areTogether ? firstTokenOfSlot(this.#slot) : 0;
   }
@@ -79,11 +79,12 @@ const ID_KIND_MASK = 0xe0;
 const CLUSTER_DISTANCE = 2 ** 28;
 
 /**
- * Returns the 32 bits that locate an element within its slot. In a clustered collection, keys that differ only in their last byte get
- * adjacent tokens, so neighbours in a list or a stream share a page on disk (docs/decisions/clustered-elements.md).
+ * Returns the 32 bits that locate an element within its slot. In a clustered collection, keys that differ only in their last byte
+ * get
+ * adjacent key hashes, so neighbours in a list or a stream share a page on disk (docs/decisions/clustered-elements.md).
  *
  * A cluster has at most 31 keys, because the index in memory probes past them one by one. Every byte of the key still affects the
- * result, so a token still reveals a damaged key.
+ * result, so a key hash still reveals a damaged key.
  */
 export function hashElementKey(bytes: Uint8Array, start = 0, end = bytes.length): number {
   const idAt = start + SLOT_BYTES;

@@ -47,7 +47,7 @@ export const LIMITS = {
   /** A batch of commands is closed once it exceeds this size. A single larger command forms its own batch. */
   maxEntryBytes: 1 * MIB,
   /**
-   * Slots that move from one group to another at a time: requests for them wait until they have arrived. Group 0 computes the
+   * Slots that migrate between groups at one time: requests for them wait until they have arrived. Group 0 computes the
    * active slots of the map from it, so another value needs a new level.
    */
   maxMovingSlots: 64,
@@ -62,7 +62,10 @@ export const LIMITS = {
   maxAppendBytes: 1 * MIB,
   /** Appends in flight to one follower before the leader waits for a response. */
   maxInflightAppends: 64,
-  /** Entry payload of all appends in flight to one follower: a follower whose disk is slow gathers all of it in one batch of its log. */
+  /**
+   * Entry payload of all appends in flight to one follower: a follower whose disk is slow buffers all of it in one batch of its
+   * log.
+   */
   maxInflightAppendBytes: 128 * MIB,
   /** Committed entries delivered in one loop iteration, so that a long backlog after a restart is applied in batches. */
   maxCommittedBytesPerTurn: 16 * MIB,
@@ -189,9 +192,9 @@ export const LIMITS = {
   maxChannelQuestions: 65_536,
   /** Concurrent requests of one node for the reports of other nodes; past it OVERLOADED. Each completes within seconds. */
   maxReportQuestions: 64,
-  /** Queued to one peer; past it messages of channels for its subscribers are dropped, which leaves room for what its log needs. */
+  /** Bytes queued to one peer; past it pub/sub messages for its subscribers are dropped, which leaves capacity for log replication. */
   maxPeerChannelBytes: 128 * MIB,
-  /** Unanswered requests of one connection before the node stops reading from it. */
+  /** Pending requests of one connection before the node stops reading from it. */
   maxConnectionInflight: 10_000,
   /** Sessions remembered per group; the least recently used goes first. */
   maxSessionsPerGroup: 10_000,
@@ -458,13 +461,13 @@ export type LimitName = keyof typeof LIMITS;
 
 invariant(
   LIMITS.maxValueBytes + LIMITS.maxKeyBytes < LIMITS.maxRequestBytes,
-  'a request has no room for the largest key and value',
+  'the largest key and value do not fit into a request',
 );
 invariant(LIMITS.maxHalfReadBytes >= LIMITS.maxRequestBytes, 'the largest request cannot be read');
 invariant(LIMITS.maxUncommittedBytes > LIMITS.maxRequestBytes, 'the largest request cannot be proposed');
 invariant(
   LIMITS.maxInflightRequestBytesPerGroup > LIMITS.maxUncommittedBytes + LIMITS.maxRequestBytes,
-  'a node has less room than the leader of a group takes',
+  'a node allows fewer bytes in flight than the leader of a group accepts',
 );
 invariant(
   LIMITS.maxPeerQueueBytes > LIMITS.maxUncommittedBytes,
@@ -476,16 +479,16 @@ invariant(
 );
 invariant(
   LIMITS.maxConnectionHeldBytes > LIMITS.maxConnectionOutputBytes + LIMITS.maxValueBytes,
-  'a client that reads its answers in time can be refused',
+  'a client that reads its responses in time can be rejected',
 );
 invariant(
   LIMITS.maxPeerAnswerBytes + LIMITS.maxForwardedAnswerBytes < LIMITS.maxPeerQueueBytes,
-  'messages are dropped before answers are refused',
+  'messages are dropped before responses are rejected',
 );
 invariant(
   LIMITS.maxPeerAnswerBytes + LIMITS.maxInflightRequestsPerGroup * LIMITS.maxShortAnswerBytes <=
     LIMITS.maxPeerQueueBytes,
-  'short answers do not fit into the queue to a peer',
+  'short responses do not fit into the queue to a peer',
 );
 invariant(
   LIMITS.maxPeerChannelBytes + LIMITS.maxRequestBytes < LIMITS.maxPeerQueueBytes,

@@ -33,7 +33,7 @@ export class NodeLevel {
     return this.#inUse < this.release.highestLevel;
   }
 
-  /** Followers are called in the order in which they were added. */
+  /** Listeners are called in the order in which they were added. */
   addFollower(follower: LevelFollower): void {
     this.#followers.push(follower);
   }

@@ -1,15 +1,15 @@
 /**
- * Slots and tokens: where a key lives.
+ * Slots and key hashes: where a key lives.
  *
- * A slot is `crc16(hashtag(key)) mod 16384`, exactly as Redis Cluster computes it (CRC-16/XMODEM). A token is the
- * key's 48-bit position on the ring: the slot in the top 14 bits, the key's 32-bit hash in the next 32, and two zero
- * bits. So ordering by token orders by slot first, and every slot is one range of tokens.
+ * A slot is `crc16(hashtag(key)) mod 16384`, exactly as Redis Cluster computes it (CRC-16/XMODEM). A key hash is the key's 48-bit
+ * position on the ring: the slot in the top 14 bits, the key's 32-bit hash in the next 32, and two zero bits. So ordering by key
+ * hash orders by slot first, and every slot is one range of key hashes.
  */
 
 export const SLOT_COUNT = 16384;
-/** Tokens per slot: 2^34. */
+/** Key hashes per slot: 2^34. */
 export const TOKENS_PER_SLOT = 2 ** 34;
-/** One past the highest token. */
+/** One past the highest key hash. */
 export const TOKEN_END = SLOT_COUNT * TOKENS_PER_SLOT;
 
 /** `CRC16_TABLES[k][byte]`: what a byte adds to the checksum when k more bytes follow it. */
@@ -107,7 +107,7 @@ export function mix32(value: number): number {
   return hash >>> 0;
 }
 
-/** The token of the key in bytes [start, end). */
+/** Returns the key hash of the key in bytes [start, end). */
 export function tokenOf(bytes: Uint8Array, start = 0, end = bytes.length): number {
   return slotOf(bytes, start, end) * TOKENS_PER_SLOT + hash32(bytes, start, end) * 4;
 }

@@ -24,7 +24,7 @@ function readConfigurationFile(path: string): string {
     const reason = error instanceof Error ? error.message : String(error);
     throw new QuoinError('CONFIG_INVALID', `cannot read ${path}: ${reason}`, {
       cause: error,
-      remedy: 'Check the path that --config was given; without --config the defaults hold.',
+      remedy: 'Check the path that --config was given; without --config the defaults apply.',
     });
   }
   const text = decodeText(bytes, path);

@@ -83,17 +83,17 @@ export function withConnection(command: Command): Command {
     .addOption(
       new Option(
         '--url <urls>',
-        `nodes to ask, redis://host:port or http://host:port, separated by commas (or QUOIN_URL; default ${DEFAULT_URL} and the next two ports)`,
+        `nodes to connect to, redis://host:port or http://host:port, separated by commas (or QUOIN_URL; default ${DEFAULT_URL} and the next two ports)`,
       ).argParser((text: string, before?: string) => (before === undefined ? text : `${before},${text}`)),
     )
     .option(
       '--user <name>',
       'user to log in as, with the password in QUOIN_PASSWORD (default: the one of the URL)',
     )
-    .option('--ca <file>', "certificate of the nodes' authority, for rediss:// (or QUOIN_CA)")
-    .option('--cert <file>', "the client's certificate, for nodes that ask for one (or QUOIN_CERT)")
+    .option('--ca <file>', "CA certificate of the nodes, for rediss:// (or QUOIN_CA)")
+    .option('--cert <file>', "the client's certificate, for nodes that require one (or QUOIN_CERT)")
     .option('--key <file>', 'its private key (or QUOIN_KEY; default: in the file of --cert)')
-    .addOption(durationWithDefault('--timeout <duration>', 'how long to wait for an answer', 15_000));
+    .addOption(durationWithDefault('--timeout <duration>', 'how long to wait for a response', 15_000));
 }
 
 export function withBucket(command: Command): Command {

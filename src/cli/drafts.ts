@@ -47,7 +47,7 @@ export class Drafts {
       } catch (error) {
         throw new QuoinError('DISK_FAILED', `cannot replace ${path}: ${asError(error).message}`, {
           cause: error,
-          remedy: `The new file is ${draftOf(path)}. Put it in the place of the other one.`,
+          remedy: `The new file is ${draftOf(path)}. Move it over the old one.`,
         });
       }
       this.#disk.syncDirectory(dirname(path));

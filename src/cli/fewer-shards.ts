@@ -74,7 +74,7 @@ export class NamedShards implements ShardList {
 
   farewell(nodes: readonly ShardNode[]): readonly string[] {
     return [
-      'These nodes hold nothing any more. Their processes end by themselves, and can be stopped:',
+      'These nodes hold nothing any more. Their processes exit by themselves, and can be stopped:',
       ...nodes.map(({ id, http }) => `  ${id} at ${http}`),
     ];
   }
@@ -110,7 +110,7 @@ export async function keepShards(
   } else
     printLine(
       io.stdout,
-      `Keys are moving to the first ${count} shards, also without this command. Repeat it later: it takes the other shards out of ${list.path}.`,
+      `Keys are moving to the first ${count} shards in the background. Repeat this command later to remove the other shards from ${list.path}.`,
     );
   return isOver;
 }

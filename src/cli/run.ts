@@ -100,7 +100,7 @@ async function createProgram(context: CliContext, argv: readonly string[]): Prom
     .version(packageVersion(), '-V, --version', 'print the version')
     .addHelpText('after', OVERVIEW)
     .exitOverride()
-    // The options after the first word of `bench compare` belong to that command.
+    // The options after the first argument of `bench compare` belong to that command.
     .enablePositionalOptions()
     .configureOutput({
       writeOut: (text) => io.stdout.write(text),

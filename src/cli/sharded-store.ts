@@ -46,7 +46,7 @@ export class ShardedStore {
   async #whatIsLeft(shardCount: number): Promise<string | undefined> {
     const { shards, leaving } = await this.present();
     // The node that answers may still have an old map.
-    if (shards.length !== shardCount) return 'the nodes hear of the new shards';
+    if (shards.length !== shardCount) return 'waiting for the nodes to learn of the new shards';
     const { moves } = asObject(await this.client.request('GET', '/v1/cluster/slots'));
     const left = asList(moves)
       .map(asObject)

@@ -8,8 +8,8 @@ import { arrangementOf } from './arrangement.js';
 import type { ClusterMap, ConfiguredArrangement, NodeDescription } from './map.js';
 
 /**
- * A known node with its present configuration. A spare that has replaced another node stores data from then on, whatever its
- * configuration says.
+ * Returns a known node with its current configuration. A spare that has replaced another node stores data from then on, whatever
+ * its configuration says.
  */
 export function asConfigured(known: NodeDescription, own: NodeDescription): NodeDescription {
   const { virtualNodes: _, positions: __, spare, configured: ___, ...kept } = known;
@@ -28,7 +28,7 @@ export function configuredBy(map: ClusterMap, { configured }: NodeDescription): 
   return configured ?? arrangementOf(map);
 }
 
-/** Does the map have the node's present configuration? */
+/** Returns whether the map has the node's current configuration. */
 export function isConfiguredAs(map: ClusterMap, known: NodeDescription, own: NodeDescription): boolean {
   const textOf = (node: NodeDescription): string => {
     const { roles, zone, weight, virtualNodes, positions, spare } = node;

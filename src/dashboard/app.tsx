@@ -46,7 +46,7 @@ function NotReachable() {
         {trouble.value?.status !== 0 && `${trouble.value?.message}. `}
         {overview.value === undefined
           ? 'The page tries again every few seconds.'
-          : 'The page tries again every few seconds, and shows what it knew last.'}
+          : 'The page tries again every few seconds, and shows the last known state.'}
       </p>
       {others.length > 0 && (
         <p class="links">
@@ -68,7 +68,7 @@ function Content() {
   if (overview.value === undefined && trouble.value === undefined)
     return (
       <p class="loading" role="status">
-        Asking the cluster …
+        Loading …
       </p>
     );
   const View = CONTENTS[view];

@@ -1,5 +1,5 @@
 /**
- * Encodes calls and answers as bytes. Structured clone would be simpler, but it clones the whole buffer behind a small view: 8
+ * Encodes calls and responses as bytes. Structured clone would be simpler, but it clones the whole buffer behind a small view: 8
  * KiB of Node.js's pool for a key, a whole segment of the memory engine for a value.
  *
  *   call    = id | command u8 | bucket text | r | w | count | part * count
@@ -257,7 +257,7 @@ export interface AnswerVisitor {
   error(id: number, failure: Failure): void;
 }
 
-/** Visits the answers of a packet. */
+/** Visits the responses of a packet. */
 export function readAnswers(packet: Packet, visitor: AnswerVisitor): void {
   const source = new PacketReader(packet);
   const { reader } = source;

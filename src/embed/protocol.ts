@@ -1,5 +1,5 @@
 /**
- * The messages between the application's thread and the node's: packets of calls in one direction, packets of answers in the
+ * The messages between the application's thread and the node's: packets of calls in one direction, packets of responses in the
  * other (see `packet.ts`), one of each per loop iteration, and a few messages about the node's state.
  */
 import type { LogFields } from '../base/logger.js';

@@ -103,7 +103,7 @@ async function createNodeWithRoom(
       if (waitMs === FIRST_WAIT_MS)
         dependencies.logger.error(
           { directory: configuration.node.dataDir, error: error.message },
-          'the disk is full: the node starts as soon as there is room',
+          'the disk is full: the node starts as soon as there is free space',
         );
       // The timers of the node's clock do not keep the process alive, so use a plain one.
       await new Promise((resolve) => setTimeout(resolve, waitMs));

@@ -30,7 +30,7 @@ function* readInPortions(table: DiskTable): Generator<StoredRecord, void> {
     let leftBytes = PORTION_BYTES;
     let nextToken = TOKEN_END;
     table.scan(fromToken, TOKEN_END, (token, key, { value }) => {
-      // Keys with the same token are read together, because the next portion starts with a token.
+      // Keys with the same key hash are read together, because the next batch starts at a key hash.
       if (leftBytes <= 0 && token !== records.at(-1)?.token) {
         nextToken = token;
         return false;
@@ -71,7 +71,7 @@ export class ClosedStore {
     return this.notes.has(noteName(table, DAMAGE_NOTE));
   }
 
-  /** Yields the records of a table in the order of their tokens. */
+  /** Yields the records of a table in key hash order. */
   *records(name: string): Generator<StoredRecord, void> {
     const note = this.notes.get(FILES_NOTE);
     const parts = note && decodeFilesNote(note, this.#disk, `${this.#directory}/memory`).tables.get(name);

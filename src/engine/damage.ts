@@ -1,5 +1,5 @@
 /**
- * Keeps track of what an engine cannot read from its disk: single records, and ranges of tokens with unknown content.
+ * Keeps track of what an engine cannot read from its disk: single records, and ranges of key hashes with unknown content.
  *
  * A damaged record is not an absent one. A read of a key that may have been there fails with `RecordDamaged`, until the record
  * has been fetched from another replica, written again, or removed.
@@ -38,7 +38,7 @@ export function describePart({ key, fromToken, toToken }: DamagedPart): string {
 }
 
 /**
- * If the record is a placeholder for a lost range (`Damage.describe`), returns the range's first token. Returns undefined for an
+ * If the record is a placeholder for a lost range (`Damage.describe`), returns the range's first key hash. Returns undefined for an
  * ordinary record.
  */
 export function startOfLostRange({
@@ -103,7 +103,7 @@ export function wholeRecord(engine: RecordSource, token: number, key: Buffer): E
 }
 
 export class Damage {
-  /** Damaged records by token. Two damaged records with the same token become a range. */
+  /** Damaged records by key hash. Two damaged records with the same key hash become a range. */
   readonly #records = new Map<number, DamagedPart>();
   #ranges: DamagedPart[] = [];
   #isChanged = false;
@@ -138,7 +138,7 @@ export class Damage {
   }
 
   /**
-   * Encodes the lost parts in this token range as placeholder records for other replicas: a lost record as its key, and a lost
+   * Encodes the lost parts in this key hash range as placeholder records for other replicas: a lost record as its key, and a lost
    * range with its bounds in the value.
    */
   *describe(from: number, to: number): Generator<{ readonly key: Buffer; readonly value: Buffer }> {
@@ -163,7 +163,7 @@ export class Damage {
     this.addRange(reader.varint(), reader.varint(), true);
   }
 
-  /** Keeps the damaged ranges in these tokens only where `other` is damaged too. */
+  /** Keeps the damaged ranges between these key hashes only where `other` is damaged too. */
   restrictTo(other: Damage, from: number, to: number): void {
     for (const part of [...this.partsIn(from, to)]) {
       if (part.key !== undefined) continue;
@@ -223,13 +223,13 @@ export class Damage {
     );
   }
 
-  /** All parts that touch a range of tokens. */
+  /** Yields all parts that overlap a range of key hashes. */
   *partsIn(from: number, to: number): Generator<DamagedPart> {
     for (const part of this.#records.values()) if (part.fromToken < to && part.toToken > from) yield part;
     for (const part of this.#ranges) if (part.fromToken < to && part.toToken > from) yield part;
   }
 
-  /** Throws `RecordDamaged` when a scan of these tokens has skipped a part that may still be repaired. */
+  /** Throws `RecordDamaged` when a scan of these key hashes has skipped a part that may still be repaired. */
   requireWhole(from: number, to: number): void {
     if (this.size === 0) return;
     for (const part of this.partsIn(from, to)) if (!part.isLost) throw unreadable(part);

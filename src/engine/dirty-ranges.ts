@@ -1,6 +1,6 @@
 /**
  * Remembers which parts of the key space have been written to since the last checkpoint: one bit for each of many equal ranges of
- * tokens.
+ * key hashes.
  *
  * There are about four ranges for each key, so that most hold one key or none, and a checkpoint writes hardly more than the
  * changed records. Keys that crowd in one slot share ranges; then their neighbours are written too, which costs time but does no
@@ -17,7 +17,7 @@ const WORD_BITS = 32;
 
 export class DirtyRanges {
   readonly #words: Uint32Array;
-  /** A token multiplied with this and rounded down is the number of its range. */
+  /** A key hash multiplied by this and rounded down is the number of its range. */
   readonly #scale: number;
 
   /** `keys`: the approximate number of keys. */
@@ -41,7 +41,7 @@ export class DirtyRanges {
     this.#words[range >>> 5]! |= 1 << (range & 31);
   }
 
-  /** The marked parts in token order; adjacent ranges are one part. Marks set during the walk may be missed. */
+  /** The marked parts in key hash order; adjacent ranges are one part. Marks set during the walk may be missed. */
   *parts(): Generator<TokenRange> {
     const words = this.#words;
     const tokensPerRange = 1 / this.#scale;

@@ -120,7 +120,7 @@ export class DiskStores implements DiskStore {
   #notOfOneTime({ kind, applied }: SideStore, number: number): QuoinError {
     return new QuoinError(
       'CHECKPOINT_DAMAGED',
-      `the ${kind} store has checkpoint ${applied}, and the ${this.kind} store beside it ${number}: they are not of one time`,
+      `the ${kind} store has checkpoint ${applied}, and the ${this.kind} store beside it ${number}: they are from different points in time`,
     );
   }
 

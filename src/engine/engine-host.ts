@@ -43,7 +43,7 @@ export interface HostedBucket {
   readonly slot?: number;
   /** Records merge by version, and writes since the last checkpoint are merged again after a crash. */
   readonly mergesRecords?: boolean;
-  /** Tokens are not derived from the keys, so a damaged token cannot be detected. */
+  /** Key hashes are not derived from the keys, so a damaged key hash cannot be detected. */
   readonly hasFreeTokens?: boolean;
 }
 

@@ -61,7 +61,7 @@ interface Lookup {
 export interface LedgerEngineOptions {
   /** A damaged record counts as absent, and is not repaired. */
   readonly isExpendable?: boolean;
-  /** Tokens are not derived from the keys. */
+  /** Key hashes are not derived from the keys. */
   readonly hasFreeTokens?: boolean;
   /** How keys map to slots. Default: they are spread over all slots. */
   readonly places?: KeyPlaces;
@@ -72,7 +72,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   readonly damage = new Damage();
   readonly #disk: DiskTable;
   readonly #isExpendable: boolean;
-  /** Tokens are not derived from the keys. */
+  /** Key hashes are not derived from the keys. */
   readonly #hasFreeTokens: boolean;
   readonly #places: KeyPlaces;
   readonly #ledger = new Ledger({ keepsWritten: true });
@@ -257,7 +257,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
 
   /**
    * Looks up the key in the ledger and on disk, and returns whether it exists. Stores what merges and statistics need in the
-   * `#present…` fields.
+   * `#existing…` fields.
    */
   #findPresent(token: number, key: Buffer): boolean {
     const { active } = this.#ledger;
@@ -334,7 +334,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     return this.#findPresent(token, key) ? this.#presentVersion : 0;
   }
 
-  /** Updates the statistics for a written record. `present` means that it replaces the record described by the `#present…` fields. */
+  /** Updates the statistics for a written record. `present` means that it replaces the record described by the `#existing…` fields. */
   #account(present: boolean, token: number, key: Buffer, value: Buffer, digest: number): void {
     const bytes = key.length + value.length;
     if (present) this.#count(token, 0, digest - this.#presentDigest, bytes - this.#presentBytes);
@@ -363,7 +363,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     this.#discard(token, key, this.#findPresent(token, key));
   }
 
-  /** Removes a key. `isPresent` means that the statistics count its record, which the `#present…` fields describe. */
+  /** Removes a key. `isPresent` means that the statistics count its record, which the `#existing…` fields describe. */
   #discard(token: number, key: Buffer, isPresent: boolean): void {
     const { active } = this.#ledger;
     // A record that was written and removed between two checkpoints never reaches the disk.

@@ -89,7 +89,7 @@ export class LedgerGeneration {
     };
   }
 
-  /** The writes in token order. Each object is created when it is asked for. */
+  /** Yields the writes in key hash order. Each object is created on demand. */
   *#writes(): Generator<DiskWrite> {
     const table = this.table;
     for (const cursor = table.cursor(0); cursor.reference !== 0; cursor.next()) {

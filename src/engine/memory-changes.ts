@@ -5,7 +5,7 @@
  *   replayed from there.
  * - `MarkedChanges`: for records that merge by version. Replaying their journal over them is idempotent: a record that is there
  *   already changes nothing. So a checkpoint need not show one instant, and nothing is copied: a bitmap remembers which ranges of
- *   tokens were written to, and the checkpoint reads the live records of these ranges while it runs. A record that is written
+ *   key hashes were written to, and the checkpoint reads the live records of these ranges while it runs. A record that is written
  *   after the checkpoint has begun may be on disk with it or not. Both are right: the journal from the beginning of the
  *   checkpoint on is kept and merges it again, and its range is marked in the new bitmap as well.
  *
@@ -202,7 +202,7 @@ export class MarkedChanges implements MemoryChanges {
   }
 }
 
-/** Copies keys from `fromToken` on, either all keys of a token or none; returns the token to continue with. */
+/** Copies keys from `fromToken` on, either all keys with one key hash or none. Returns the key hash to continue with. */
 function gatherKeys(table: RecordTable, fromToken: number, into: { token: number; key: Buffer }[]): number {
   let lastToken = -1;
   for (const cursor = table.cursor(fromToken); cursor.reference !== 0; cursor.next()) {

@@ -1,5 +1,5 @@
 /**
- * Walks both generations of a ledger as one, in the order of (token, key): an entry of the active generation hides its equal in
+ * Walks both generations of a ledger as one, in the order of (key hash, key): an entry of the active generation hides its equal in
  * the frozen one, and so do the slots cleared in the active one.
  */
 import { slotOfToken } from '../base/slots.js';
@@ -14,7 +14,7 @@ export class MergedCursor {
   readonly #frozenCursor: IndexCursor | undefined;
   /** Whether the current entry is in the active generation. */
   #atActive = true;
-  /** The current entry's token; infinite past the end. */
+  /** The current entry's key hash; infinite past the end. */
   token = 0;
 
   constructor(active: LedgerGeneration, frozen: LedgerGeneration | undefined, fromToken: number) {
@@ -92,7 +92,7 @@ export class MergedCursor {
     return this.#table().key(this.#reference());
   }
 
-  /** Returns whether the current entry sorts before this token and key. */
+  /** Returns whether the current entry sorts before this key hash and key. */
   isBefore(token: number, key: Buffer): boolean {
     if (this.token !== token) return this.token < token;
     return this.#table().compare(this.#reference(), token, key) < 0;

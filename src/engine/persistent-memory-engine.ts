@@ -22,7 +22,7 @@ export interface PersistentMemoryOptions {
   readonly mergesRecords: boolean;
   /** False if the table's content on disk is obsolete and must not be loaded. */
   readonly load: boolean;
-  /** Tokens are not derived from the keys. */
+  /** Key hashes are not derived from the keys. */
   readonly hasFreeTokens?: boolean | undefined;
   /** How keys map to slots. Default: they are spread over all slots. */
   readonly places?: KeyPlaces;
@@ -81,11 +81,11 @@ export class PersistentMemoryEngine extends MemoryEngine implements LedgeredEngi
       0,
       TOKEN_END,
       (token, key, { value, version, expiresAtMs }) => {
-        // No checksum protects the token.
+        // No checksum protects the key hash.
         if (!hasFreeTokens && this.places.tokenOf(key) !== token)
           throw new QuoinError(
             'CHECKPOINT_DAMAGED',
-            `the token of key ${shownKey(key)} is damaged on the disk`,
+            `the key hash of key${shownKey(key)} is damaged on the disk`,
           );
         super.put(token, key, value, version, expiresAtMs);
         return true;

@@ -170,7 +170,7 @@ function* readableWritesOf(
 
 interface Portion {
   readonly writes: readonly SideWrite[];
-  /** Where the next portion begins. */
+  /** Where the next batch begins. */
   readonly nextToken: number;
 }
 
@@ -190,7 +190,7 @@ function writesOf(
       fromToken,
       toToken,
       (token, key, { value, version, expiresAtMs }) => {
-        // Keys of equal token are read together, because the next portion starts with a token.
+        // Keys with the same key hash are read together, because the next batch starts at a key hash.
         if (leftBytes <= 0 && token !== writes.at(-1)?.token) {
           nextToken = token;
           return false;

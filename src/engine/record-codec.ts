@@ -1,8 +1,8 @@
 /**
  * The format of records and notes in disk engines.
  *
- * Key: the token (6 bytes, big-endian, so that the order of bytes is token order), then the key's bytes. LMDB bounds keys, so a
- * key longer than 1900 bytes is stored as its first 1900 bytes and its SHA-256; the whole key is in the value.
+ * Key: the key hash (6 bytes, big-endian, so that the order of bytes is key hash order), then the key's bytes. LMDB bounds keys,
+ * so a key longer than 1900 bytes is stored as its first 1900 bytes and its SHA-256; the whole key is in the value.
  *
  * Value (little-endian):
  *
@@ -46,7 +46,7 @@ const LEAST_HEAD_BYTES = 15;
 export const MAX_HEAD_BYTES = 28;
 const NOTE_HEAD_BYTES = 4;
 
-/** The first LMDB key of a token: no key sorts before it. */
+/** The first LMDB key of a key hash: no key sorts before it. */
 export function tokenKey(token: number): Buffer {
   const bytes = Buffer.allocUnsafe(TOKEN_BYTES);
   bytes.writeUIntBE(token, 0, TOKEN_BYTES);
@@ -126,8 +126,8 @@ function damaged(table: string, storedKey: Buffer, what: string, version = 0): R
 }
 
 /**
- * Returns whether the key of a record that fails its checksum is intact, by checking it against its token. Returns false for a
- * long key, since the database key has only its prefix. `places` maps the table's keys to their tokens.
+ * Returns whether the key of a record that fails its checksum is intact, by checking it against its key hash. Returns false for a
+ * long key, since the database key has only its prefix. `places` maps the table's keys to their key hashes.
  */
 export function isKeyWhole(
   { token, key }: Pick<RecordDamaged, 'token' | 'key'>,
@@ -160,7 +160,7 @@ function keyOf(storedKey: Buffer, bytes: Buffer, headBytes: number, longKeyBytes
     : bytes.subarray(headBytes, headBytes + longKeyBytes);
 }
 
-/** Returns whether the token matches the key. This is assumed for a long key, which is not stored in full. */
+/** Returns whether the key hash matches the key. This is assumed for a long key, which is not stored in full. */
 export function isStoredKeyWhole(storedKey: Buffer, places: KeyPlaces): boolean {
   if (storedKey.length > TOKEN_BYTES + MAX_PLAIN_KEY_BYTES) return true;
   if (storedKey.length < TOKEN_BYTES) return false;
@@ -264,7 +264,7 @@ function readHead(storedKey: Buffer, bytes: Buffer, sizeBytes: number): Head | s
   const isLong = storedKey.length > TOKEN_BYTES + MAX_PLAIN_KEY_BYTES;
   const digest = recordDigest(bytes.readUInt32LE(1), keyBytes, version, expiresAtMs);
   if (isLong !== longKeyBytes > 0 || longKeyBytes > sizeBytes - headBytes || digest !== bytes.readUInt32LE(5))
-    return 'fails the checksum of its head';
+    return 'fails the checksum of its header';
   return { version, expiresAtMs, headBytes, longKeyBytes };
 }
 

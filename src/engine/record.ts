@@ -9,7 +9,7 @@ export interface EngineRecord {
   readonly expiresAtMs: number;
 }
 
-/** Tokens from `fromToken` (inclusive) to `toToken` (exclusive). */
+/** Key hashes from `fromToken` (inclusive) to `toToken` (exclusive). */
 export interface TokenRange {
   readonly fromToken: number;
   readonly toToken: number;

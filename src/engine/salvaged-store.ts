@@ -22,7 +22,7 @@ export interface SalvagedStore {
   notes(): { readonly found: ReadonlyMap<string, Buffer>; readonly isWhole: boolean };
   /** Names of all tables that existed. */
   tables(): readonly string[];
-  /** Yields the intact records of a table, in token order. */
+  /** Yields the intact records of a table, in key hash order. */
   records(table: string, damage: TableDamage): Iterable<DiskWrite>;
 }
 

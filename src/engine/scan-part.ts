@@ -1,9 +1,12 @@
-/** Scans records until `isFull` says that there are enough. At least one record is visited, and keys with the same token are never separated. */
+/**
+ * Scans records until `isFull` says that there are enough. At least one record is visited, and keys with the same key hash are
+ * never separated.
+ */
 
 import type { EngineRecord } from './record.js';
 import type { Engine } from './types.js';
 
-/** Returns the token to continue with, or `toToken` when all records have been visited. */
+/** Returns the key hash to continue with, or `toToken` when all records have been visited. */
 export function scanPart(
   engine: Pick<Engine, 'scan'>,
   fromToken: number,

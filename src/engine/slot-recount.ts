@@ -16,7 +16,7 @@ export type CountVisitor = (token: number, digest: number, dataBytes: number) =>
 
 /** An engine whose records are counted. */
 export interface CountedRecords {
-  /** Visits the readable records in the order of their tokens. */
+  /** Visits the readable records in key hash order. */
   visitCounted(fromToken: number, toToken: number, visitor: CountVisitor): void;
 }
 
@@ -33,7 +33,7 @@ export class SlotRecount {
   readonly #statistics: SlotStatistics;
   readonly #records: CountedRecords;
   readonly #slots = new Set<number>();
-  /** Tokens of records with damaged headers, which the statistics exclude, or will exclude after the next count. */
+  /** Key hashes of records with damaged headers, which the statistics exclude, or will exclude after the next count. */
   readonly #excluded = new Set<number>();
   /** The large slot that is being counted. */
   #count: Count | undefined;
@@ -58,7 +58,7 @@ export class SlotRecount {
     return this.#slots.has(slot);
   }
 
-  /** Excludes the record with this token, whose header is damaged, and schedules a recount of its slot. */
+  /** Excludes the record with this key hash, whose header is damaged, and schedules a recount of its slot. */
   exclude(token: number): void {
     if (this.#excluded.has(token)) return;
     const slot = slotOfToken(token);

@@ -110,7 +110,8 @@ export abstract class StoredTable implements DiskTable {
     onDamaged: DamageVisitor | undefined,
   ): void {
     if (fromToken >= toToken || fromToken >= TOKEN_END) return;
-    // The records of one token are gathered and sorted: long keys are stored only in the order of their beginnings and hashes.
+    // The records with one key hash are collected and sorted: long keys are stored only in the order of their beginnings and
+    // hashes.
     let group: Entry[] = [];
     let groupToken = -1;
     const visitGroup = (): boolean => {

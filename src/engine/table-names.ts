@@ -1,7 +1,7 @@
 /**
  * Names of tables. A bucket's table is named by the bucket's id and, when its keys live together, their slot: `5-1234`. So a store
- * that is rebuilt without a cluster map knows which token each key must have. The elements of its collections are in a table named by
- * their own id (`elementsIdOf`). Tables of the node itself have words as names.
+ * that is rebuilt without a cluster map knows which key hash each key must have. The elements of its collections are in a table
+ * named by their own id (`elementsIdOf`). Tables of the node itself have words as names.
  */
 import { type KeyPlaces, placesOf } from '../base/key-places.js';
 
@@ -23,8 +23,8 @@ export function bucketOfTable(name: string): number | undefined {
 }
 
 /**
- * Returns the mapping from the table's keys to tokens, or undefined for a table of the node itself, whose tokens are not derived
- * from its keys.
+ * Returns the mapping from the table's keys to key hashes, or undefined for a table of the node itself, whose key hashes are not
+ * derived from its keys.
  */
 export function placesOfTable(name: string): KeyPlaces | undefined {
   const [isOfBucket, id, slot] = OF_BUCKET.exec(name) ?? [];

@@ -3,7 +3,7 @@
  * `test/engine/conformance.ts`.
  *
  * Invariants:
- * - iteration is by token, so a slot is one contiguous range and a token is a resumable cursor;
+ * - iteration is by key hash, so a slot is one contiguous range and a key hash is a resumable cursor;
  * - reads see every earlier write at once, whether it is in memory, in a ledger or on disk;
  * - the digest of a slot depends only on its set of (key, value, version, expiry), not on the order of writes;
  * - returned buffers belong to the caller: later writes do not change them. Buffers passed in are copied before return.
@@ -33,13 +33,13 @@ export interface RecordSummary {
 /** The outcome of a merge; `equal` and `older` change nothing. */
 export type EngineMergeResult = 'applied' | 'equal' | 'older';
 
-/** The content of a range of tokens: the sum of its records' digests modulo 2^32, and their number. */
+/** The content of a range of key hashes: the sum of its records' digests modulo 2^32, and their number. */
 export interface RangeDigest {
   readonly digest: number;
   readonly count: number;
 }
 
-/** Return false to stop the scan; the token at which it stopped is not consumed. */
+/** Return false to stop the scan; the key hash at which it stopped is not consumed. */
 export type ScanVisitor = (token: number, key: Buffer, record: EngineRecord) => boolean;
 
 /** `ScanVisitor` for a scan without values; `digest` is the record's contribution to its slot's digest. */
@@ -87,7 +87,7 @@ export interface Engine {
   /** Discards what is left of a damaged record, when no other replica has the key. */
   discardDamaged(token: number, key: Buffer): void;
   /**
-   * Visits entries in token order from `fromToken` (inclusive) to `toToken` (exclusive); keys of equal token are visited
+   * Visits entries in key hash order from `fromToken` (inclusive) to `toToken` (exclusive); keys with the same key hash are visited
    * in the order of their bytes. The visitor must not write to the engine.
    */
   scan(fromToken: number, toToken: number, visitor: ScanVisitor): void;
@@ -221,7 +221,7 @@ export interface AccessTracker {
   recordBytes(dataBytes: number): number;
   /**
    * Relocates up to `maxRecords` records to free unused memory. Returns the number of moved records, or 0 if no more memory can
-   * be freed. Every record's token must be derivable from its key.
+   * be freed. Every record's key hash must be derivable from its key.
    */
   compact(maxRecords: number): number;
 }
@@ -328,7 +328,7 @@ export interface RecordSink {
 export interface DiskTable {
   get(token: number, key: Buffer): EngineRecord | undefined;
   /**
-   * Throws when `get` may have missed a key because it or an adjacent key is damaged. For tables whose tokens are derived from
+   * Throws when `get` may have missed a key because it or an adjacent key is damaged. For tables whose key hashes are derived from
    * their keys. Absent: the store protects its keys itself.
    */
   checkAbsence?(token: number, key: Buffer): void;

@@ -1,4 +1,4 @@
-/** Splits the writes of a batch into portions, each for a commit of its own. */
+/** Splits the writes of a batch into smaller batches, each for a commit of its own. */
 import type { DiskBatch, DiskWrite } from './types.js';
 
 export interface PortionSize {
@@ -16,7 +16,7 @@ interface Source {
 export class WritePortions {
   readonly #sources: readonly Source[];
   readonly #size: PortionSize;
-  /** Number of writes in all portions so far. */
+  /** The number of writes in all batches so far. */
   written = 0;
 
   constructor(tables: DiskBatch['tables'], size: PortionSize) {
@@ -28,12 +28,12 @@ export class WritePortions {
     this.#size = size;
   }
 
-  /** Whether writes remain that no portion has included yet. */
+  /** Whether writes remain that no batch has included yet. */
   get isMore(): boolean {
     return this.#sources.some(({ isOver }) => !isOver);
   }
 
-  /** Returns the next portion, which must be read before the next call. It can be read again if its commit is retried. */
+  /** Returns the next batch, which must be read before the next call. It can be read again if its commit is retried. */
   next(): DiskBatch['tables'] {
     const left = { ...this.#size };
     return new Map(

@@ -43,7 +43,7 @@ export class WriteSlices {
 
   /**
    * Yields to the event loop, and sleeps while the writes are ahead of schedule. `written` is the number of finished writes, out
-   * of the pace's `writeCount`. Costs one promise for each slice, not for each write.
+   * of the throttle's `writeCount`. Costs one promise for each slice, not for each write.
    */
   async pause(written = 0): Promise<void> {
     await new Promise<void>((resolve) => {

@@ -10,7 +10,7 @@
  *
  * Invariants:
  * - a batch is named only after it is durable;
- * - the note says whether batches after the named one were acknowledged too (`syncsLater`), and is durable before the first of
+ * - the marker says whether batches after the named one were acknowledged too (`syncsLater`), and is durable before the first of
  *   them is acknowledged;
  * - two slots in different sectors are written alternately, so that a torn write leaves the other intact;
  * - the file is created once and never replaced: it is the mark that tells a copied directory from the original
@@ -77,7 +77,7 @@ export class EndNote {
     return this.#known?.syncsLater === true ? this.#known.sequence : undefined;
   }
 
-  /** Throws LOG_DAMAGED when the log is not the one that the note describes, or ends before it. */
+  /** Throws LOG_DAMAGED when the log is not the one that the marker describes, or ends before it. */
   check(
     directory: string,
     segments: readonly { readonly number: number; readonly path: string; readonly salt: number }[],

@@ -27,7 +27,7 @@ export class LogReach {
   readonly #path: string;
   /** The newest segment according to the file; 0: there is no file. */
   #newestSegment: number;
-  /** The file was written by a version without an end note (`end-note.ts`), or there is no file. */
+  /** The file was written by a version without an end marker (`end-note.ts`), or there is no file. */
   readonly isOld: boolean;
 
   /** Throws LOG_TOO_NEW, and LOG_DAMAGED for a file that cannot be read. */
@@ -72,7 +72,7 @@ function encodeReach(newestSegment: number): Buffer {
 
 interface StoredReach {
   readonly newestSegment: number;
-  /** False if the file was written by a version that kept neither a checksum nor an end note. */
+  /** False if the file was written by a version that kept neither a checksum nor an end marker. */
   readonly isSealed: boolean;
 }
 

@@ -21,7 +21,7 @@
  * The last batch may have been read from a cache that never reached the disk (the process died before its sync, or the sync
  * failed). It is written and synced once more before its content is used.
  *
- * Limit: after a power failure the end note may be older than the log; bit rot in the very last batch then cannot be told from a
+ * Limit: after a power failure the end marker may be older than the log; bit rot in the very last batch then cannot be told from a
  * torn write, and is cut off in the same way.
  */
 import { LOST_DATA_REMEDY, QuoinError } from '../base/errors.js';

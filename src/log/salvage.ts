@@ -89,7 +89,7 @@ export class Salvage {
       );
   }
 
-  /** Whether a valid end note says how far the log was durable. */
+  /** Whether a valid end marker says how far the log was durable. */
   get hasEndNote(): boolean {
     return this.#end !== undefined;
   }

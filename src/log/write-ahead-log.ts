@@ -169,7 +169,7 @@ class SegmentedLog implements WriteAheadLog {
       endNote: this.#endNote,
     });
     const last = recovered.segments[recovered.segments.length - 1];
-    // The end note must exist before `reach.ts` records that there is one.
+    // The end marker must exist before `reach.ts` records that there is one.
     this.#endNote?.begin({
       segment: last?.number ?? 0,
       salt: last?.salt ?? 0,

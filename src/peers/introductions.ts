@@ -31,7 +31,7 @@ interface Introduction {
 export class Introductions {
   readonly #host: IntroductionsHost;
   readonly #introductions = new Map<string, Introduction>();
-  /** Functions that cancel the pending `ask` requests. */
+  /** Functions that cancel the pending probes. */
   readonly #questions = new Set<() => void>();
   /** Addresses given to `keep` that have been greeted at least once. */
   readonly #reached = new Set<string>();

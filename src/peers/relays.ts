@@ -2,7 +2,7 @@
  * Routes around broken links. When two nodes cannot reach each other, their frames go through a third one that reaches both. To
  * all layers above the link seems to work, so the group of such a node keeps all its members.
  *
- * Each node tells its peers twice a second which nodes it hears. A link is sound when the other side reports that it hears this
+ * Each node tells its peers twice a second which nodes it hears. A link is healthy when the other side reports that it hears this
  * node.
  *
  * Invariants:
@@ -19,7 +19,7 @@ import { PeerOutbox, PieceAssembler } from './outbox.js';
 import type { Peer } from './peer.js';
 
 const TELL_INTERVAL_MS = 500;
-/** A link is sound for this time after the other side has reported that it hears this node. */
+/** A link is healthy for this time after the other side has reported that it hears this node. */
 const SOUND_MS = 2000;
 /** A detour is taken only after this much silence, by which time no node still reports a dead process as reachable. */
 const DETOUR_AFTER_MS = 3000;

@@ -156,7 +156,7 @@ export interface LogStatus {
 
 /**
  * How to treat the log when a snapshot as of some index is complete:
- * - `ignore`: the present state is at least as new; drop the snapshot;
+ * - `ignore`: the current state is at least as new; drop the snapshot;
  * - `keep-log`: the log has that entry: install the state, and keep the log (later entries may have been acknowledged, and must
  *   not be lost);
  * - `reset-log`: install the state and begin a new log after it.

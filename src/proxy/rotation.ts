@@ -39,7 +39,7 @@ interface Member {
   state: CoordinatorState;
   sinceMs: number;
   silences: number;
-  /** Number of the newest heartbeat that was answered. Answers to older ones are ignored. */
+  /** Number of the newest heartbeat that got a response. Responses to older ones are ignored. */
   answeredBeat: number;
 }
 

@@ -26,7 +26,7 @@ import { Rotation } from './rotation.js';
 
 type RawRequest = FastifyRequest['raw'];
 
-/** The answer to a forwarded request, whose body is still being received. */
+/** The response to a forwarded request, whose body is still being received. */
 export interface CarriedAnswer {
   readonly status: number;
   readonly headers: RawRequest['headers'];

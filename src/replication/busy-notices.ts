@@ -59,7 +59,7 @@ export class BusyNotices implements MessageReceiver, TurnParticipant {
 
   /**
    * Returns whether the caller may now block the event loop for up to `durationMs`. If not, `replica` is scheduled for a later
-   * iteration and must call again. One notice covers one piece of work.
+   * iteration and must call again. One notice covers one task.
    */
   announce(replica: Pumped, durationMs: number): boolean {
     if (this.#state === 'idle') this.#sendNotice(Math.ceil(durationMs));

@@ -25,7 +25,7 @@ export interface GroupNote {
   readonly snapshotIndex?: number | undefined;
 }
 
-/** Version 1 ends with the state metadata (`head`), and version 2 with the configuration. */
+/** Version 1 ends with the state metadata, and version 2 with the configuration. */
 const FIRST_NOTE_VERSION = 1;
 const SECOND_NOTE_VERSION = 2;
 const NOTE_VERSION = 3;

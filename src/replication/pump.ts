@@ -1,5 +1,5 @@
 /**
- * Drives one loop iteration ("turn") of a node: collects the work of all its replicas and does it in the one safe order.
+ * Drives one event loop iteration of a node: collects the work of all its replicas and does it in the one safe order.
  *
  * 1. participants (the servers for clients) submit the requests that they have read. Each replica proposes the collected commands
  *    and registers its reads;
@@ -30,7 +30,7 @@ import { StallWatch } from './stall-watch.js';
 /** The longest time for which committed entries wait for a sync. Watches and stale reads on a follower lag by this much at most. */
 const MAX_APPLY_DELAY_MS = 20;
 
-/** The parts of a replica that the pump uses. */
+/** The parts of a replica that the driver uses. */
 export interface Pumped {
   /** Proposes the collected commands and registers the reads. */
   gather(nowMs: number): void;

@@ -34,11 +34,11 @@ const MAX_VALUES_AT_LEVEL_1 = 7_900;
 /** From level 2 on `unpack` has Lua's limit, and a call can take its results beside other arguments. */
 const MAX_RESULTS = 7_999;
 const MAX_ARGUMENTS = 32_000;
-/** The place number of calls that the library makes, which have no position in a script. */
+/** The site number of calls that the library makes, which have no position in a script. */
 export const IN_LIBRARY = -1;
 const PLACES_OF_CHUNK = 2 ** 20;
 
-/** The source position of an operation and the names of its operands, for error messages. */
+/** A site: the source position of an operation and the names of its operands, for error messages. */
 export interface Place {
   readonly line: number;
   readonly names: readonly (string | undefined)[];
@@ -78,7 +78,7 @@ export class CallStack extends Meter {
   /** Depth of calls between functions of scripts. */
   level = 0;
   strings: LuaTable | undefined;
-  /** For each call depth, the place number of the latest call. Operations that have no place of their own use it. */
+  /** For each call depth, the site number of the latest call. Operations that have no site of their own use it. */
   readonly #places: number[] = [];
   readonly #chunks: Chunk[] = [];
 
@@ -103,7 +103,7 @@ export class CallStack extends Meter {
     this.#chunks.push(chunk);
   }
 
-  /** Adds a chunk for `load`. `compile` gets the number of the chunk's first place. */
+  /** Adds a chunk for `load`. `compile` gets the number of the chunk's first site. */
   addChunk<Compiled extends { readonly chunk: Chunk }>(compile: (firstPlace: number) => Compiled): Compiled {
     const compiled = compile(this.#chunks.length * PLACES_OF_CHUNK);
     this.#chunks.push(compiled.chunk);
@@ -221,7 +221,7 @@ export class CallStack extends Meter {
     };
   }
 
-  /** Notes the place of a call again, after an argument that contains calls. */
+  /** Records the site of a call again, after an argument that contains calls. */
   at<Value>(place: number, value: Value): Value {
     this.#places[this.level] = place;
     return value;

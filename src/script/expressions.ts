@@ -35,7 +35,7 @@ const CONSTANT = /^(?:["\d]|(?:undefined|true|false|v)$)/;
 export interface CompilerOptions {
   /** The name of the chunk in errors. */
   readonly name: string;
-  /** The number of the chunk's first place. */
+  /** The number of the chunk's first site. */
   readonly firstPlace: number;
   /** The cluster level whose language is compiled. */
   readonly level: number;
@@ -145,7 +145,7 @@ export abstract class ExpressionCompiler {
     return name;
   }
 
-  /** Records the source position and operand names of an operation, and returns its place number. */
+  /** Records the source position and operand names of an operation, and returns its site number. */
   protected place(node: { readonly loc?: Expression['loc'] }, ...operands: Expression[]): number {
     const line = node.loc?.end.line ?? 1;
     this.places.push({ line, names: operands.map((operand) => this.#describe(operand)) });
@@ -440,7 +440,7 @@ export abstract class ExpressionCompiler {
           ([called, ...rest]) =>
             `m.${isTail ? 'tailCall' : 'spread'}(${called},${place},${toArray(rest, isOpen)})`,
         );
-      // Calls in the arguments overwrite the current place, so restore that of this call after them.
+      // Calls in the arguments overwrite the current site, so restore that of this call after them.
       if (codes.some((code) => code.includes('m.callee(')))
         codes.push(this.#invoke('m.at', place, codes.pop()!));
       this.scope.words = Math.max(this.scope.words, 24 + 2 * codes.length);

@@ -24,14 +24,14 @@ const LOOPBACK: readonly string[] = ['localhost', '127.0.0.1', '::1'];
 
 interface StoredToken {
   readonly expiresAtMs: number;
-  /** The only node that may use the token; absent: any new one. */
+  /** The only node that may use the token. If absent, any new node may. */
   readonly node?: string | undefined;
   /** The node that has used the token, and for which key. */
   readonly usedBy?: { readonly node: string; readonly key: string } | undefined;
 }
 
 export interface NodeRequest {
-  /** Undefined: the authority chooses an id. */
+  /** The requested node id. If undefined, the authority chooses one. */
   readonly node: string | undefined;
   /** Names and addresses by which clients reach the node. */
   readonly hosts: readonly string[];

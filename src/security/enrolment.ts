@@ -262,7 +262,7 @@ export interface TokenEnrolment {
   readonly contacts: readonly string[];
   readonly token: JoinToken;
   readonly publicKey: string;
-  /** Undefined: the cluster chooses an id. */
+  /** The requested node id. If undefined, the cluster chooses one. */
   readonly node: string | undefined;
   /** The host to name in the certificate. Undefined: the address from which this machine reaches the cluster. */
   readonly host: string | undefined;

@@ -26,7 +26,7 @@ export function joinTokenText({ fingerprint, secret }: JoinToken): string {
   return Buffer.concat([fingerprint, secret]).toString('base64url');
 }
 
-/** Throws USAGE. */
+/** Parses the text of a join token. Throws USAGE if it is invalid. */
 export function parseJoinToken(text: string): JoinToken {
   const bytes = Buffer.from(text.trim(), 'base64url');
   if (bytes.length !== FINGERPRINT_BYTES + SECRET_BYTES || bytes.toString('base64url') !== text.trim())

@@ -69,10 +69,10 @@ export async function untilClean(parts: CleaningParts): Promise<void> {
       : `all keys have moved to their shards, and ${kept} slots are kept here, too, until all nodes there have them`;
   if (missing.length === 0)
     throw new QuoinError('TIMEOUT', state, {
-      remedy: 'Ask again: they go as soon as their new nodes have them.',
+      remedy: 'Retry later: the slots are removed as soon as their new nodes have them.',
     });
   const are = missing.length === 1 ? 'is' : 'are';
   throw new QuoinError('UNREACHABLE', `${state}; ${missing.join(', ')} ${are} down`, {
-    remedy: 'Start what is down, and ask again: the slots go by themselves then.',
+    remedy: 'Start the nodes that are down, then retry: the slots are removed automatically.',
   });
 }

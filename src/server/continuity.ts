@@ -3,17 +3,14 @@
  * other nodes know which promises they have seen, and report them in their hellos. A node that finds that it has lost something
  * stops, and neither votes nor serves requests.
  *
- * A restarted node asks the others before it takes part in anything (`hold`):
+ * A restarted node queries the others before it takes part in anything (`hold`):
+ * - In the directory that it last ran in, it continues when each other node has responded or is unreachable, or after a few
+ *   election timeouts. Only a disk that reported writes falsely can have lost something.
+ * - In a copy, it continues when every other node has responded, however long that takes. The copy may be old, and a node that is
+ *   away may be the only one to know it.
  *
- * | the directory is | the node continues when | because |
- * |---|---|---|
- * | the one that it last ran in | each other node has answered, or cannot be reached, or a few election time-outs have passed |
- * only a disk that reported writes falsely can have lost something |
- * | a copy | every other node has answered, however long that takes | the copy may be old, and a node that is away may be the
- * only one to know it |
- *
- * Waiting nodes answer each other. So copies of a whole cluster that were taken while it was stopped open once all nodes are up,
- * and a copy of a cluster of one node opens at once. A node that has come back without any data counts as having answered,
+ * Waiting nodes respond to each other. So copies of a whole cluster that were taken while it was stopped open once all nodes are
+ * up, and a copy of a cluster of one node opens at once. A node that has come back without any data counts as having responded,
  * because it knows nothing.
  *
  * If a node acknowledges writes before they are synced (`storage.sync`), a power failure of its machine can lose acknowledged
@@ -193,8 +190,8 @@ export class Continuity {
     if (testimony !== undefined) this.#compare(node.id, testimony);
     if (speaks && starts !== undefined && !isEphemeralId(node.id))
       this.#options.starts.see(node.id, node.incarnation, starts);
-    // A node without a map knows nothing, and earlier versions remember nothing, so waiting for their testimony is pointless: the
-    // hello alone counts as their response.
+    // A node without a map knows nothing, and earlier versions remember nothing, so waiting for their observations is pointless:
+    // the hello alone counts as their response.
     if (testimony !== undefined || starts === undefined || hello.map === '') hold?.answered.add(node.id);
     return undefined;
   }

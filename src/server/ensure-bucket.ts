@@ -56,7 +56,7 @@ function checkSamePolicy(existing: BucketDescription, wanted: BucketSpecificatio
     'BUCKET_EXISTS',
     `bucket '${existing.name}' exists with another policy: ${differences.join('; ')}`,
     {
-      remedy: 'Ask for the policy that it has, change it with `quoin bucket update`, or choose another name.',
+      remedy: 'Request the policy that it has, change it with `quoin bucket update`, or choose another name.',
     },
   );
 }

@@ -75,7 +75,7 @@ export class NodeLife implements Ticked, LifeControl {
   failure: Error | undefined;
   /** Whether the cluster has decided that this node leaves. */
   isLeaving = false;
-  /** The map found on disk at startup. Hellos carry it until it is adopted. */
+  /** The map found on disk at startup. Hellos carry it until it is applied. */
   storedMap: ClusterMap | undefined;
   /** Functions that are called with each tick. */
   readonly #tickWatchers: ((lateMs: number) => void)[] = [];
@@ -232,7 +232,7 @@ export class NodeLife implements Ticked, LifeControl {
     });
   }
 
-  /** Adopts a map from a peer, or one that was decided here. Maps that are not newer are ignored. */
+  /** Applies a map from a peer, or one that was decided here. Maps that are not newer are ignored. */
   adoptMap(map: ClusterMap): void {
     if (this.phase === 'failed') return;
     const { known } = this.parts;

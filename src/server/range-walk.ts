@@ -51,7 +51,7 @@ export class RangeWalk implements Completion {
     this.#walkFrom(slot === undefined ? this.#query.token : firstTokenOfSlot(slot));
   }
 
-  /** Returns whether no key of the bucket has this hash (`token`) or a higher one. */
+  /** Returns whether no key of the bucket has this key hash or a higher one. */
   #isBehindAll(token: number): boolean {
     const { slot } = this.#request.bucket;
     return token >= (slot === undefined ? TOKEN_END : firstTokenOfSlot(slot + 1));

@@ -3,7 +3,7 @@
  * damage to data that is rarely written and never read would be noticed only after the last intact replica is gone.
  *
  * Reading verifies the checksum of each record. Then the records of the slot are compared with its stored digest, which detects
- * records that have vanished from the disk or reappeared. A slot that is read in several portions is compared only if it has not
+ * records that have vanished from the disk or reappeared. A slot that is read in several batches is compared only if it has not
  * changed meanwhile. The keys of collections are passed on, to have their counts checked (`collection-scrubber.ts`).
  *
  * Invariant: the scrubber uses at most `SHARE` of the event loop's time, even if a round takes very long.
@@ -32,7 +32,7 @@ const SOON = 1 / 24;
 export interface ScrubberOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly engines: Pick<EngineHost, 'storedTables'>;
-  /** 0: never. */
+  /** The interval between rounds, or 0 to disable scrubbing. */
   readonly intervalMs: number;
   /**
    * Called when a slot of a table is damaged or does not have the expected content. `isLost` means that there is no intact copy
@@ -54,10 +54,10 @@ export class Scrubber {
   #tables: string[] = [];
   #slot = 0;
   #token = 0;
-  /** The digest of the current slot when its first portion was read, and the digest of the portions read so far. */
+  /** The digest of the current slot when its first batch was read, and the digest of the batches read so far. */
   #expected: RangeDigest = NOTHING;
   #found: RangeDigest = NOTHING;
-  /** Keys of the last portion that may have collections, and are not checked yet. */
+  /** Keys of the last batch that may have collections, and are not checked yet. */
   readonly #unchecked: { readonly bucketId: number; readonly key: Buffer }[] = [];
   /** Whether the current slot has a truncated key. Its stored digest counts the key at full length, so it cannot be compared. */
   #hasTruncatedKey = false;
@@ -75,7 +75,7 @@ export class Scrubber {
     return this.#tables.length === 0 ? Math.max(this.#nextRoundMs, this.#nextStepMs) : this.#nextStepMs;
   }
 
-  /** Reads one portion when it is due. Call it regularly. */
+  /** Reads one batch when it is due. Call it regularly. */
   tick(nowMs: number): void {
     const { clock, engines, intervalMs, collections } = this.#options;
     if (intervalMs === 0 || nowMs < this.#nextStepMs) return;
@@ -131,7 +131,7 @@ export class Scrubber {
     this.#token = firstTokenOfSlot(this.#slot);
   }
 
-  /** Reads the next portion of the current slot. Returns true at the end of the slot. */
+  /** Reads the next batch of the current slot. Returns true at the end of the slot. */
   #read({ engine, disk }: StoredTable, bucketId: number | undefined): boolean {
     let left = PORTION_BYTES;
     let lastToken = -1;
@@ -140,7 +140,7 @@ export class Scrubber {
       Math.max(this.#token, firstTokenOfSlot(this.#slot)),
       firstTokenOfSlot(this.#slot + 1),
       (token, key, { value }) => {
-        // Keys with the same hash (`token`) are read together, because the next portion resumes at a hash.
+        // Keys with the same key hash are read together, because the next batch resumes at a hash.
         if (left <= 0 && token !== lastToken) {
           this.#token = token;
           isWhole = false;
@@ -162,7 +162,7 @@ export class Scrubber {
     return { digest: engine.digestOfSlot(this.#slot), count: engine.keyCountInSlot(this.#slot) };
   }
 
-  /** Adds the digest of a portion that was just read. */
+  /** Adds the digest of a batch that was just read. */
   #note(table: StoredTable, fromToken: number, toToken: number): void {
     // For a table with a copy in memory, the digest describes that copy.
     if (table.disk !== undefined) return;

@@ -1,5 +1,5 @@
 /**
- * The payload of a log entry: the batch of commands that one event loop iteration gathered.
+ * The payload of a log entry: the batch of commands that one event loop iteration collected.
  *
  *   payload    = format u8 (3) | time u64 | sub-batch*
  *   sub-batch  = session 8 bytes | acknowledgedBelow u64 | count u32 | firstSequence varint | command * count
@@ -8,9 +8,9 @@
  * Integers are little-endian; `time` is the leader's clock in milliseconds since 1970. Consecutive sequences of one
  * session share a sub-batch. Session 0 belongs to no client: it carries the node's own maintenance commands, which are not
  * deduplicated. A payload without sub-batches is a tick: it only advances the group's time. Format 1 has the same bytes, but its
- * commands write other versions (`log-versions.ts`). Entries that begin with 2 move slots.
+ * commands write other versions (`log-versions.ts`). Entries that begin with 2 migrate slots.
  *
- * A batch has the level of the node that proposes it. From level 2 on the mark of that level replaces the format. Its commands
+ * A batch has the level of the node that proposes it. From level 2 on the marker of that level replaces the format. Its commands
  * run at
  * that level, and the first batch of a level raises the level of the log.
  *
@@ -46,7 +46,7 @@ function hexDigit(code: number): number {
   return -1;
 }
 
-/** Gathers commands into a payload. Each group has one, and reuses it. */
+/** Collects commands into a payload. Each group has one, and reuses it. */
 export class BatchBuilder {
   readonly #writer = new ByteWriter(4096);
   #commandCount = 0;
@@ -188,13 +188,13 @@ export function encodeTick(nowMs: number, level = FIRST_LEVEL): Buffer {
   return new BatchBuilder().take(nowMs, level);
 }
 
-/** Builds the arguments of `quoin.expire` and `quoin.evict` for the given keys. `places` maps the bucket's keys to their tokens. */
+/** Builds the arguments of `quoin.expire` and `quoin.evict` for the given keys. `places` maps the bucket's keys to their key hashes. */
 export function expiryArguments(
   found: readonly { readonly key: Buffer; readonly version: number }[],
   places: KeyPlaces,
 ): Buffer[] {
   const args: Buffer[] = [];
-  // In the order of tokens, so that engines are read in one direction.
+  // Sort by key hash, so that engines are read in one direction.
   const ordered = found.map((item) => ({ ...item, token: places.tokenOf(item.key) }));
   ordered.sort((left, right) => left.token - right.token);
   for (const item of ordered) args.push(item.key, integerText(item.version));

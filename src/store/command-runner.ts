@@ -116,8 +116,8 @@ export class CommandRunner {
   }
 
   /**
-   * Runs a command. `token` is the token of its first key, or `NO_TOKEN` if that is not known. Throws `RecordDamaged` if a record
-   * must be repaired first.
+   * Runs a command. `token` is the key hash of its first key, or `NO_TOKEN` if that is not known. Throws `RecordDamaged` if a
+   * record must be repaired first.
    */
   run(
     bucketId: number,

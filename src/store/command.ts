@@ -219,7 +219,7 @@ export interface CommandDefinition {
   readonly split?: { readonly merge: (replies: readonly Reply[]) => Reply };
   /** For scope `all-groups`: merges the groups' replies. */
   readonly merge?: (replies: readonly Reply[], args: readonly Buffer[]) => Reply;
-  /** For scope `cursor`: the token at which the command continues. */
+  /** For scope `cursor`: the key hash at which the command continues. */
   readonly cursorToken?: (args: readonly Buffer[]) => number;
   /**
    * For scope `cursor`, where the reply is a cursor and a list: returns the arguments for continuing at a cursor in the next

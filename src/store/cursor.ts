@@ -1,10 +1,10 @@
 /**
- * Cursors over the key space. A token has two zero bits at the end, so a cursor is the token divided by four, as a decimal; 0
+ * Cursors over the key space. A key hash ends with two zero bits, so a cursor is the key hash divided by four, as a decimal; 0
  * starts, and 0 in a reply ends.
  *
- * A cursor only names a position in the order of tokens. So a key that exists throughout an iteration is returned, whatever is
- * written meanwhile, and no node keeps state for cursors. Keys of equal token are never separated. A walk ends at the latest at
- * the end of this group's run of slots; the next group continues from there.
+ * A cursor only names a position in the order of key hashes. So a key that exists throughout an iteration is returned, whatever is
+ * written meanwhile, and no node keeps state for cursors. Keys with the same key hash are never separated. A walk ends at the
+ * latest at the end of this group's run of slots; the next group continues from there.
  */
 import { TOKEN_END } from '../base/slots.js';
 import { clampToSafe, parseInteger } from './arguments.js';
@@ -12,7 +12,7 @@ import type { KeySpace } from './key-space-contract.js';
 
 const CURSOR = /^[+-]?\d+$/;
 
-/** The token of a cursor; undefined when it is not a number. A value above the last token means the end. */
+/** Returns the key hash of a cursor, or undefined when it is not a number. A value above the last key hash means the end. */
 export function parseCursor(text: Buffer): number | undefined {
   if (text.length === 0) return 0;
   const value = parseInteger(text);
@@ -34,8 +34,8 @@ export function formatCursor(token: number): Buffer {
 }
 
 /**
- * Visits live keys from a token on until `budget` of them have been visited, the visitor returns false, or the run of slots ends.
- * Returns the token to continue with.
+ * Visits live keys from a key hash on until `budget` of them have been visited, the visitor returns false, or the run of slots
+ * ends. Returns the key hash to continue with.
  */
 export function walk(
   keyspace: KeySpace,

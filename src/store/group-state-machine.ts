@@ -40,15 +40,15 @@ export interface GroupStateMachine {
   readonly group: number;
   /** The slots that this group owns. */
   readonly slots: ReadonlySet<number>;
-  /** How the slots came to the group, and where former ones are. */
+  /** The state of each slot in this group, and its migrations. */
   readonly slotTable: SlotTable;
-  /** Encodes slots that move to other groups. */
+  /** Encodes the entries with which other groups import slots of this one. */
   readonly slotMoves: Pick<SlotMoves, 'encodeAdoptFetched' | 'withoutKnownScripts'>;
   /** Slots that are migrating here from other groups, as far as this replica has fetched them. */
   readonly incomingSlots: IncomingSlots;
   /** A slot that arrives from another group in parts. */
   readonly slotArrivals: Pick<SlotArrivals, 'current' | 'expects' | 'encodeNext'>;
-  /** Makes missing slots whole again. */
+  /** Repairs missing slots. */
   readonly slotRepairs: SlotRepairs;
   /** Sends and receives single records that are damaged on one replica. */
   readonly damagedRecords: DamagedRecords;
@@ -62,7 +62,7 @@ export interface GroupStateMachine {
   readonly scripts: Scripts;
   /** Identifies the current state. */
   readonly lastChange: LastChange;
-  /** Slots that are neither read nor written here until they are whole again. */
+  /** Slots that are neither read nor written here until they are repaired. */
   readonly missingSlots: ReadonlySet<number>;
   /**
    * Declares slots as missing, whatever the engines hold of them. `isCurrent` means that the stored content is up to date, except
@@ -105,7 +105,7 @@ export interface GroupStateMachine {
   /** The changes of watched buckets. */
   readonly feed: ChangeFeed;
   /**
-   * Returns the records of a bucket from a token (key hash) on, as of the last applied entry. Returns undefined if the group or
+   * Returns the records of a bucket from a key hash on, as of the last applied entry. Returns undefined if the group or
    * this replica does not have the slot.
    */
   presentRecords(bucketId: number, fromToken: number, maxBytes: number): PresentRecords | undefined;

@@ -33,7 +33,7 @@ export interface KeySpace extends Undoable {
   setExpiry(key: Buffer, expiresAtMs: number): boolean;
   /** Absolute expiry for a key that is written without one: now + the bucket's TTL, or 0. */
   defaultExpiryMs(): number;
-  /** Visits live keys from a token on, in token order, until the visitor returns false. Only slots of this group are included. */
+  /** Visits live keys from a key hash on, in key hash order, until the visitor returns false. Only slots of this group are included. */
   scan(fromToken: number, toToken: number, visitor: KeyVisitor): void;
   /**
    * Visits the keys of a range in byte order, or in reverse with `isReverse`. An expired key is visited with version 0. Returns
@@ -62,7 +62,10 @@ export interface KeySpace extends Undoable {
   readonly places?: KeyPlaces;
   /** When and how often a live key was used, if that is recorded (buckets with bounds). This call does not count as a use. */
   useOf?(key: Buffer): KeyUse | undefined;
-  /** First token after the run of adjacent slots of this group that includes `token`; absent: one run to the end. */
+  /**
+   * Returns the first key hash after the run of adjacent slots of this group that includes `token`. Absent: there is one run to
+   * the end.
+   */
   endOfRun?(token: number): number;
   /** The elements of collections; absent where there can be none. */
   openElements?(): Elements;

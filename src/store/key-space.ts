@@ -2,7 +2,7 @@
  * One bucket of one group from the commands' point of view: the engine's records of the group's slots, with expiry applied.
  *
  * Expiry: a write uses only log time and removes expired records that it encounters, so that every replica does the same. A read
- * uses the leader's clock. When it encounters a key that has expired by that clock but not yet by the log, the answer 'absent'
+ * uses the leader's clock. When it encounters a key that has expired by that clock but not yet by the log, the reply 'absent'
  * could be reverted by a later leader whose clock is behind. Then it reports this (`clockBehind`), and the replica first advances
  * the log's time.
  *
@@ -11,7 +11,7 @@
  * been idle for too long, it treats the key as absent (`idleMet`), but may reply only once the key is absent according to the log
  * too.
  *
- * A collection is stored as a metadata record (its head), and its elements are in a key space of their own
+ * A collection is stored as a metadata record, and its elements are in a key space of their own
  * (`collections/element-space.ts`). The same holds for a large string and its chunks (`pieces/pieced-string.ts`).
  */
 import { type KeyPlaces, placesOf } from '../base/key-places.js';
@@ -126,7 +126,7 @@ export class BucketKeySpace implements KeySpace {
    */
   #walkedTo = -1;
   #walkMetExpiry = false;
-  /** Caches the hash (token) of the last key, because a command accesses the same key several times. */
+  /** Caches the hash of the last key, because a command accesses the same key several times. */
   #lastKey: Buffer = NO_BYTES;
   #lastToken: number;
   readonly #emptyToken: number;
@@ -188,7 +188,7 @@ export class BucketKeySpace implements KeySpace {
     else this.install(key, record.value, record.version, record.expiresAtMs);
   }
 
-  /** Caches a key's hash (token) when the caller already knows it. Must be called after `prepare`. */
+  /** Caches a key's hash when the caller already knows it. Must be called after `prepare`. */
   noteToken(key: Buffer, token: number): void {
     this.#lastKey = key;
     this.#lastToken = token;
@@ -597,7 +597,7 @@ export class BucketKeySpace implements KeySpace {
   }
 
   /**
-   * Visits up to `maxKeys` records in a range of key hashes (tokens), whatever their expiry, and reports those that have expired
+   * Visits up to `maxKeys` records in a range of key hashes, whatever their expiry, and reports those that have expired
    * at `nowMs`. Returns the hash to continue with. Keys with the same hash are never separated.
    */
   findExpired(

@@ -16,7 +16,7 @@ const MOST_TOGETHER = 128;
 /** Prefetching fewer keys than this is not worth the cost. */
 const LEAST_TOGETHER = 4;
 
-/** Returned instead of a key hash (token) if the command has no arguments, or its bucket is not open yet. */
+/** Returned instead of a key hash if the command has no arguments, or its bucket is not open yet. */
 export const NO_TOKEN = -1;
 
 const NO_BYTES = Buffer.alloc(0);
@@ -50,10 +50,10 @@ export class KeysAhead {
     this.#next = 0;
   }
 
-  /** Returns the key hash (token) of the next command's first argument, or `NO_TOKEN`. Must be called once for each command. */
+  /** Returns the key hash of the next command's first argument, or `NO_TOKEN`. Must be called once for each command. */
   next(): number {
     if (this.#next === this.#count) this.#read();
-    invariant(this.#next < this.#count, 'a command has no token');
+    invariant(this.#next < this.#count, 'a command has no key hash');
     return this.#tokens[this.#next++]!;
   }
 

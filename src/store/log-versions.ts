@@ -61,7 +61,7 @@ export class LogVersions {
     return first;
   }
 
-  /** `firstOf` for an entry of format 1, and for one that moves slots. */
+  /** `firstOf` for an entry of format 1, and for one that migrates slots. */
   firstOfCounted(index: number, latest: number): number {
     const counted = this.#countedBase + index * VERSIONS_PER_COUNTED_ENTRY;
     // Where all members propose (Mencius), an entry of format 1 may follow one with time-based versions.

@@ -16,7 +16,7 @@ import type { PageEntry } from './range-page.js';
 import { ErrorReply, isArrayReply, type Reply } from './reply.js';
 
 export interface RangeQuery {
-  /** The token at which the scan begins. */
+  /** The key hash at which the scan begins. */
   readonly token: number;
   readonly range: KeyRange;
   readonly isReverse: boolean;
@@ -32,7 +32,7 @@ export interface RangeEntry extends PageEntry {
 }
 
 export interface RangeAnswer {
-  /** The token at which the scan continues. */
+  /** The key hash at which the scan continues. */
   readonly token: number;
   /** The first key of the range that was seen but is not among the entries, or undefined if there is none. */
   readonly next: Buffer | undefined;

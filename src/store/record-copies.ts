@@ -1,12 +1,12 @@
 /**
  * Copies of a group's records as of one entry of its log, made while commands continue.
  *
- * Slots are read one after the other, bucket by bucket, and each in the order of tokens: a large one in many steps. A record that a
- * command replaces or removes where the copy has not read yet is added to the copy before it changes. So every record of the copy
- * is included exactly once: when it is replaced, or when the scan reaches it; newer records are recognized by their version. No
- * state is kept for single keys.
+ * Slots are read one after the other, bucket by bucket, and each in the order of key hashes: a large one in many steps. A record
+ * that a command replaces or removes where the copy has not read yet is added to the copy before it changes. So every record of
+ * the copy is included exactly once: when it is replaced, or when the scan reaches it; newer records are recognized by their
+ * version. No state is kept for single keys.
  *
- * The groups of a node share its engines, and their copies are informed of every change by any group: a slot that moves to
+ * The groups of a node share its engines, and their copies are informed of every change by any group: a slot that migrates to
  * another group while it waits to be read is not lost.
  *
  * A copy may be *followed*: then it continues with every change since its entry, divided by later entries into numbered intervals
@@ -96,7 +96,7 @@ export class GroupCopy implements RecordWatcher {
   #nextSlot = 0;
   /** The buckets that remain to be read in `#nextSlot`, in order. Undefined if that slot has not been started. */
   #bucketsLeft: number[] | undefined;
-  /** The token up to which the first of `#bucketsLeft` has been read. */
+  /** The key hash up to which the first of `#bucketsLeft` has been read. */
   #nextToken = 0;
   readonly #blocks: RecordBlock[] = [];
   #blockedBytes = 0;
@@ -169,7 +169,7 @@ export class GroupCopy implements RecordWatcher {
     let lastToken = -1;
     let isWhole = true;
     engine.scan(this.#nextToken, firstTokenOfSlot(slot + 1), (token, key, record) => {
-      // Keys of equal token are read together, because the next step starts with a token.
+      // Keys with the same key hash are read together, because the next step starts at a key hash.
       if (this.#blocks.length > blocksBefore && token !== lastToken) {
         this.#nextToken = token;
         isWhole = false;

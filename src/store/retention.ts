@@ -1,7 +1,7 @@
 /**
  * Keeps one bucket within its bounds on one node: how long a key may be unused, how much memory the bucket may take, and which
  * keys are removed when it is full. Linearizable buckets remove the chosen keys through the log
- * (`src/replication/log/retention-upkeep.ts`); in eventual buckets the keeper removes them itself.
+ * (`src/replication/log/retention-upkeep.ts`); in eventual buckets the enforcer removes them itself.
  *
  * All memory that the engine has allocated for records, index and statistics counts against `maxMemoryBytes`, including unused
  * parts of slabs. The ledger, which holds records that are not written back yet, does not count and has a bound of its own.
@@ -65,7 +65,7 @@ export interface RetentionKeeperOptions {
   readonly places?: KeyPlaces;
   readonly policy: RetentionPolicy;
   /**
-   * Limits the keeper to these slots, which get a separate eviction order with the number `order` (above 0). If absent, it covers
+   * Limits the enforcer to these slots, which get a separate eviction order with the number `order` (above 0). If absent, it covers
    * all slots of the engine.
    */
   readonly part?: { readonly order: number; readonly slots: Iterable<number> };
@@ -114,7 +114,7 @@ export class RetentionKeeper {
   /** Unused bytes that compaction cannot free, as last observed. */
   #fixedFreeBytes = 0;
 
-  /** Creates a keeper, and makes the engine record when keys are used. Returns undefined for an engine that cannot do that. */
+  /** Creates an enforcer, and makes the engine record when keys are used. Returns undefined for an engine that cannot do that. */
   static of(options: RetentionKeeperOptions): RetentionKeeper | undefined {
     const { engine, places = SPREAD, policy, part, remove } = options;
     if (!isTracked(engine)) return undefined;
@@ -146,18 +146,18 @@ export class RetentionKeeper {
     this.#remove = remove;
   }
 
-  /** Number of keys in this keeper's slots. */
+  /** Number of keys in this enforcer's slots. */
   get keyCount(): number {
     return this.access.countOf(this.#order);
   }
 
-  /** The fraction of the bucket's keys on this node that are in this keeper's slots. */
+  /** The fraction of the bucket's keys on this node that are in this enforcer's slots. */
   get share(): number {
     const { count } = this.access;
     return count === 0 ? 0 : this.keyCount / count;
   }
 
-  /** Whether the keeper evicts keys when memory is short. */
+  /** Whether the enforcer evicts keys when memory is short. */
   get evicts(): boolean {
     return this.policy.maxMemoryBytes > 0 && this.policy.eviction !== 'noeviction';
   }

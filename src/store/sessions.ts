@@ -308,7 +308,7 @@ export class SessionTable {
   /**
    * Returns a function that appends all remembered outcomes of commands on one slot, to be sent with its keys. It is valid until
    * the table changes. One walk serves all slots: a walk for each would block the event loop for longer than followers wait.
-   * With `foretold`, it includes outcomes of entries that are still to come in this log.
+   * By default it also includes outcomes of entries that are still to come in this log.
    */
   slotWriter({ foretold = true } = {}): (writer: ByteWriter, slot: number) => void {
     const slots = new Map<number, SlotPart[]>();
@@ -362,7 +362,7 @@ export class SessionTable {
     this.#foretold.clear();
   }
 
-  /** Appends the foretold outcomes in the format that `foretell` reads. */
+  /** Appends the outcomes that came with a snapshot, in the format that `foretell` reads. */
   writeForetold(writer: ByteWriter): void {
     const keys = [...this.#foretold.keys()].sort();
     for (const key of keys) {

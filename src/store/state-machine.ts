@@ -343,7 +343,7 @@ class StateMachine implements GroupStateMachine {
     while (cursor.next()) {
       if (this.#runner.version >= limit) throw new DecodeError('an entry holds too many commands');
       if (cursor.startsSubBatch) {
-        // Acknowledgements that the client made while this sub-batch was being gathered take effect only at its end.
+        // Acknowledgements that the client made while this sub-batch was being collected take effect only at its end.
         const floor = Math.min(cursor.acknowledgedBelow, cursor.firstSequence);
         session = undefined;
         if (cursor.hasSession) {
@@ -510,7 +510,7 @@ class StateMachine implements GroupStateMachine {
       return known === undefined || known === APPLIED ? REPLY_FORGOTTEN : known;
     }
     if (isMissing) {
-      // The command is carried out when the slot catches up (`slots/late-slots.ts`).
+      // The command is executed when the slot catches up (`slots/late-slots.ts`).
       this.feed.missed();
       this.#missing.skip(slot, this.#runner.version);
       session?.remember(sequence, slot, APPLIED);
@@ -557,7 +557,7 @@ class StateMachine implements GroupStateMachine {
     return session?.admits(sequence) === false ? TOO_MANY_UNDER_WAY : undefined;
   }
 
-  /** Carries out a read, unless it meets a damaged record: that one is repaired first. */
+  /** Executes a read. If it hits a damaged record, the reply is `SLOT_MISSING`, and the record is repaired first. */
   #readable<Result>(read: () => Result): Result | ErrorReply {
     try {
       return read();
@@ -672,8 +672,8 @@ class StateMachine implements GroupStateMachine {
     nowMs: number,
     found: (bucketId: number, key: Buffer, version: number) => void,
   ): number {
-    // All buckets scan the same token range. Each may shorten it for the following ones, and the cursor is where the shortest
-    // scan ended. Keys found beyond that are found again, which is harmless.
+    // All buckets scan the same range of key hashes. Each may shorten it for the following ones, and the cursor is where the
+    // shortest scan ended. Keys found beyond that are found again, which is harmless.
     const buckets = Math.max(1, this.#buckets.count);
     const budget = Math.max(1, Math.floor(maxKeys / buckets));
     // A missing slot may be unreadable, so the scan stops before it and resumes after it.

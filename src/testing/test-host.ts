@@ -1,4 +1,4 @@
-/** The nodes' side of a test store: owns the ports and the clients' connections, and carries out the test's orders. */
+/** The nodes' side of a test store: owns the ports and the clients' connections, and executes the test's commands. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { setTimeout as delay, setImmediate as nextIteration } from 'node:timers/promises';

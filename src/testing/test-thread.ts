@@ -1,7 +1,7 @@
 /**
  * The test's side of the nodes' thread. Each node appears as an `EmbeddedNode`, so calls behave as they do in production.
  *
- * Invariant: every order and every call settles, even when the thread dies.
+ * Invariant: every command and every call settles, even when the thread dies.
  */
 import { EventEmitter } from 'node:events';
 import type { Worker } from 'node:worker_threads';

@@ -26,7 +26,7 @@ function commandsOf(user: UserDescription): string[] {
   return COMMAND_RIGHTS.filter(({ index }) => hasCommand(allowed, index)).map(({ name }) => name);
 }
 
-/** The same in both orders. */
+/** Merges two users and checks that the result is the same in both orders. */
 function merge(
   left: UserDescription,
   right: UserDescription,

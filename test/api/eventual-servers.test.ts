@@ -47,7 +47,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
 }, READY_MS);
 
-/** A client of one node with the bucket `quorum` selected. */
+/** Connects to one node and selects the bucket `quorum`. */
 async function client(number = 0): Promise<RespSocket> {
   const socket = await RespSocket.connect(nodes[number]!.addresses.resp);
   sockets.push(socket);

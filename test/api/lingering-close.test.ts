@@ -1,4 +1,4 @@
-/** The last answer reaches the client, also if it keeps sending and reads late. */
+/** The last reply reaches the client, even if the client keeps sending and reads late. */
 import { connect, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -45,7 +45,7 @@ async function openHttp(): Promise<string> {
 /** Sends all parts before it reads, and returns all input until the server closes. */
 async function readAfter(socket: Socket, parts: readonly string[]): Promise<string> {
   const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
-  // After a reset the answer is missing.
+  // A connection reset shows up as a missing reply.
   socket.on('error', () => undefined);
   for (const part of parts) {
     socket.write(part);

@@ -91,7 +91,7 @@ class Scene {
 
   async logIn(...lines: readonly string[]): Promise<RespSocket> {
     const socket = await connect(2);
-    // The node that has answered the change waits only a second for a busy one.
+    // The node that acknowledged the change waits only one second for a busy node to apply it.
     await vi.waitUntil(async () => (await socket.command('AUTH', this.user, 'any')) === 'OK', DEADLINE);
     for (const line of lines) await socket.command(...this.toWords(line));
     return socket;
@@ -126,7 +126,7 @@ async function startWaiting<T>(
   return { outcome };
 }
 
-/** The first change takes nothing away, which shows that the requests get the data otherwise. */
+/** The first change revokes nothing. It is the control case, in which the requests do get the data. */
 const KEY_CHANGES = ['+ping', 'resetkeys', 'resetkeys %W~*', '-@all', 'bucket:other', 'off', 'DELUSER'];
 
 describe('a blocked command', () => {

@@ -48,7 +48,7 @@ describe('Between the turns of the Redis-protocol server', () => {
   test('a node rests while all processors are busy and most clients are not waiting for it', async () => {
     await serve(80, 2);
     expect(machine.rests.length).toBeGreaterThan(1000);
-    // The turn counts too, so turns start a millisecond apart.
+    // The iteration's own duration counts too, so iterations start a millisecond apart.
     expect(machine.rests.at(-1)).toBeCloseTo(0.8, 5);
   });
 

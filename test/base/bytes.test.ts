@@ -1,4 +1,4 @@
-/** The binary writer and reader: what is written is read again, and nothing else is. */
+/** The binary writer and reader: values round-trip, and malformed input is rejected. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter, DecodeError, varintBytes } from '../../src/base/bytes.js';

@@ -1,4 +1,4 @@
-/** Tables of fields: what they write is read again, and nothing else is. */
+/** Codecs built from field tables: values round-trip, and malformed input is rejected. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, DecodeError } from '../../src/base/bytes.js';

@@ -1,4 +1,4 @@
-/** The documentation leads somewhere: every relative link in a page is a file that is there, and a heading in it. */
+/** Checks that every relative link in the documentation points to an existing file and heading. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,7 +11,7 @@ const pages = execFileSync('git', ['ls-files', '*.md'], { cwd: ROOT, encoding: '
   .split('\n')
   .filter((path) => path !== '');
 
-/** The file, which is this one where none is named, and the heading. */
+/** Captures the file (empty for the same page) and the heading. */
 const LINK = /\]\((?!https?:|mailto:)([^)#\s]*)(?:#([^)\s]+))?\)/g;
 
 interface Target {
@@ -27,7 +27,7 @@ function linksOf(page: string): readonly Target[] {
   }));
 }
 
-/** As GitHub and most others name them in links. */
+/** Returns a page's heading anchors, as GitHub and most other renderers generate them. */
 function headingsOf(page: string): ReadonlySet<string> {
   const text = readFileSync(join(ROOT, page), 'utf8').replace(/^```.*?^```$/gms, '');
   const names = [...text.matchAll(/^#+ (.+)$/gm)].map(([, name = '']) => name);

@@ -1,4 +1,4 @@
-/** The house rules' own tests: a guard that never barks is no guard. */
+/** Tests that the project's lint rules report violations. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +9,8 @@ import { afterAll, describe, expect, test } from 'vitest';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TYPED_FILE = 'src/base/slots.ts';
 
-// The types of the whole project take many seconds to load. Rules of syntax need none, the others those of one file.
+// Loading the whole project's types takes many seconds. Syntax rules need no types, and the other rules need only those of one
+// file.
 const directory = mkdtempSync(join(tmpdir(), 'quoin-house-'));
 const project = join(directory, 'tsconfig.json');
 writeFileSync(

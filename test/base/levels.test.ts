@@ -1,4 +1,4 @@
-/** How levels are carried by messages, entries, heads of states, maps and backups. */
+/** How messages, entries, snapshot metadata, maps and backups carry levels. */
 import { Readable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/bytes.js';

@@ -70,7 +70,7 @@ function proseOf(path: string, code: string): Prose[] {
       const at = node.getStart(source);
       const text = code.slice(at, node.end);
       if (/\s/.test(text) && !ts.isRegularExpressionLiteral(node)) prose.push({ at, text });
-      // What looks like a comment within a string is none.
+      // Blanks out strings, whose content may look like a comment.
       comments += code.slice(comments.length, at) + blank(text);
     }
     ts.forEachChild(node, visit);

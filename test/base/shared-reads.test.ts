@@ -75,7 +75,7 @@ describe('connections that are read through one buffer', () => {
     await until(() => accepted[0]?.received() === 'before');
     accepted[0]!.socket.pause();
     client.write(' after');
-    // The answer to what was written afterwards comes back, so the bytes had time to arrive.
+    // A later round trip has completed, so the bytes had time to arrive.
     accepted[0]!.socket.write('ping');
     await once(client, 'data');
     expect(accepted[0]!.received()).toBe('before');

@@ -1,4 +1,4 @@
-/** Slots and tokens against the answers of Redis 7 (`CLUSTER KEYSLOT`) and of the published hash functions. */
+/** Checks slots and key hashes against Redis 7 (`CLUSTER KEYSLOT`) and the published hash functions. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -16,7 +16,7 @@ import {
 
 const bytes = (text: string): Buffer => Buffer.from(text, 'utf8');
 
-/** As Redis 7.0 answers them. */
+/** The slots that Redis 7.0 returns. */
 const REDIS_SLOTS: readonly (readonly [string, number])[] = [
   ['foo', 12182],
   ['bar', 5061],

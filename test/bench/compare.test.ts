@@ -202,7 +202,7 @@ describe('outages', () => {
           nowMs: () => 1000,
           kill: () => {
             for (const [part, afterMs] of returnsAfterMs.entries()) {
-              // Sent before the kill: its answer proves nothing.
+              // This write was sent before the kill, so its reply proves nothing.
               acknowledge(part, 999, 1001);
               acknowledge(part, 1005, 1000 + afterMs);
               acknowledge(part, 1010, 1000 + afterMs + 50);

@@ -1,4 +1,4 @@
-/** The load generator against a server that answers at once: what it sends, and what it says about it. */
+/** The load generator against a server that replies at once: the requests that it sends and the results that it reports. */
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { runLoad } from '../../bench/load/generator.js';
@@ -11,7 +11,7 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
 
-/** A server that answers every request of three or two words; returns its port and what it was sent. */
+/** Starts a server that replies to every request of two or three arguments; returns its port and the requests received. */
 async function listen(
   answer: (name: string) => string | undefined,
 ): Promise<{ readonly port: number; readonly seen: string[] }> {

@@ -1,4 +1,4 @@
-/** The measures of repair, as far as they need no cluster: what nodes tell, what counts as stale, and the tables. */
+/** The parts of the repair benchmark that need no cluster: the nodes' reports, the definition of stale, and the tables. */
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { parseCompareOptions } from '../../bench/compare/options.js';

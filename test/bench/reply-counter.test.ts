@@ -1,4 +1,4 @@
-/** The load generator's reply counter: whole, byte by byte, in any pieces. */
+/** The load generator's reply counter, with input whole, byte by byte, and in arbitrary chunks. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ReplyCounter } from '../../bench/load/reply-counter.js';

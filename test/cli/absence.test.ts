@@ -1,4 +1,4 @@
-/** Which nodes a cluster can do without. */
+/** Which nodes can be down without making the cluster unavailable. */
 import { expect, test } from 'vitest';
 import type { ClusterStatus, GroupSummary, NodeStatus } from '../../src/api/status/summary.js';
 import { absenceOf } from '../../src/cli/absence.js';

@@ -28,7 +28,7 @@ function archived(seconds: readonly number[], everyMs?: number): void {
   writeFileSync(join(folder, `${name}.follow.quoin`), Buffer.concat(pieces));
 }
 
-/** The second that is restored for one that was asked for. */
+/** Returns the second that is restored when `second` is requested. */
 async function found(second: number | undefined, takesNearest = false): Promise<number> {
   const atMs = second === undefined ? undefined : NOON_MS + second * 1000;
   return ((await findMoment(folder, { atMs, takesNearest }, new MemoryIo())).atMs - NOON_MS) / 1000;

@@ -1,4 +1,4 @@
-/** A restore puts strings together from the records of a backup or an archive. */
+/** A restore reassembles large strings from the records of a backup or an archive. */
 import { afterEach, expect, test } from 'vitest';
 import { elementsIdOf } from '../../src/base/key-places.js';
 import { slotOf } from '../../src/base/slots.js';

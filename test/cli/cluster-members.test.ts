@@ -40,10 +40,10 @@ describe('removing a node', () => {
     await waitFor('the request', 20_000, () => isLeaving('n4'));
     decide((nodes) => nodes.map((node) => (node.id === 'n4' ? { ...node, leaving: true } : node)));
     const looks = vi.spyOn(cluster[1]!.status, 'groupStatus');
-    // The second look begins when the first has been reported.
+    // The second poll begins after the first has been reported.
     await waitFor('two looks', 20_000, () => looks.mock.calls.length >= 3 || undefined);
     decide((nodes) => nodes.filter(({ id }) => id !== 'n4'));
-    // It ends by itself.
+    // The removed node exits by itself.
     await servers.pop()?.close();
     const { code, out } = await removing;
     expect([code, out.trimEnd().split('\n')]).toEqual([
@@ -93,7 +93,7 @@ describe('removing a node', () => {
     ]) {
       const again = await call(...words);
       expectFailure(again, 1, 'WRONG_ARGUMENTS');
-      expect(again.err).toContain("'n4' is leaving already. `quoin cluster status` shows how far it is.");
+      expect(again.err).toContain("'n4' is leaving already. `quoin cluster status` shows the progress.");
     }
   });
 });

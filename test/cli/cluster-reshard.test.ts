@@ -30,10 +30,10 @@ const ADDED: readonly ShardDescription[] = [
   { name: 'shard3', address: '127.1.0.6:8080', replicas: [] },
 ];
 
-/** One of a store whose keys move at once. */
+/** A node of a sharded store whose keys migrate instantly. */
 class ShardedNode extends FakeNode {
   override readonly topology = 'static';
-  /** What becomes of the answer when the store has begun. */
+  /** A hook that decides what happens to the response once resharding has begun. */
   onReshard = (): void => undefined;
   reshardings = 0;
   #map = firstShardMap(
@@ -108,7 +108,7 @@ function expectDoubled({ code, out }: Outcome): void {
 }
 
 test('new shards stand in the file behind the others, also when the command comes again', async () => {
-  // From one that ended while it wrote.
+  // A leftover of a run that exited while writing the file.
   writeFileSync(`${file}.new`, 'Shard: {');
   expectDoubled(await double());
   expectDoubled(await double());

@@ -176,7 +176,7 @@ describe('the command line', () => {
     const url = `redis://127.0.0.1:${port}`;
     try {
       expectFailure(await quoin(['get', 'a', '--timeout', '50ms', '--url', url]), 1, 'UNREACHABLE');
-      // Nothing was sent but the question where the node's HTTP server is.
+      // Only the request for the node's HTTP address was sent.
       expectFailure(await quoin(['put', 'a', 'b', '--timeout', '50ms', '--url', url]), 1, 'UNREACHABLE');
     } finally {
       silent.close();
@@ -438,7 +438,7 @@ describe('before anything is started', () => {
         expectFailure(outcome, 1, 'ADDRESS_IN_USE');
         expect(outcome.err).toContain(`127.0.0.1:${port}`);
         expect(outcome.err).toContain(`(pid ${process.pid})`);
-        // The advice works: it leads to other ports, and to a directory that is not bound to these.
+        // The suggested command works: it uses other ports, and a directory that is not bound to the occupied ones.
         const [, advised = ''] = /`quoin (up --base-port \d+ --dir [^`]+)`/.exec(outcome.err) ?? [];
         const [, , basePort = '', , other = ''] = advised.split(' ');
         expect([Number(basePort) > base, other]).toEqual([true, join(dir, 'data')]);

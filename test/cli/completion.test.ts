@@ -10,7 +10,7 @@ async function scriptFor(shell: string): Promise<string> {
 
 test('bash completes commands, their commands and their options', async () => {
   const script = await scriptFor('bash');
-  /** What the Tab key offers behind these words; the last one may be unfinished. */
+  /** Returns the Tab completions after these words; the last word may be incomplete. */
   const offeredBy = (completion: string, ...words: string[]): string[] => {
     const call = `COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); ${completion}; printf '%s\n' "\${COMPREPLY[@]}"`;
     const argv = ['--norc', '-c', `${script}\n${call}`, 'bash', ...words];

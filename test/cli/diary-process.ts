@@ -1,4 +1,4 @@
-/** A process that writes down what it meets, and ends when it is told to stop. */
+/** A process that logs the events it receives to a file, and exits when it is asked to stop. */
 import { appendFileSync, openSync } from 'node:fs';
 import { onStop } from '../../src/cli/stopping.js';
 

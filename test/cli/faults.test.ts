@@ -1,4 +1,4 @@
-/** `quoin faults` and its proxy, before servers of this process. */
+/** `quoin faults` and its proxy, in front of servers in this process. */
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
@@ -38,7 +38,7 @@ interface Client {
   readonly socket: Socket;
   /** What has arrived, chunk by chunk. */
   readonly chunks: string[];
-  /** Resolves with the code of the error that ended it; undefined: it ended as it should. */
+  /** Resolves with the code of the error that closed the socket, or with undefined after a clean close. */
   readonly closed: Promise<string | undefined>;
 }
 

@@ -368,7 +368,7 @@ describe('a check', () => {
 });
 
 describe('an import that follows', () => {
-  /** Writes that are wrong when they are lost, repeated or reordered. */
+  /** Makes writes whose result is wrong if any of them is lost, repeated or reordered. */
   async function write(round: number): Promise<void> {
     await callAll(
       redis.client,

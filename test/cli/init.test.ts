@@ -1,4 +1,4 @@
-/** `quoin init`: what it writes, and that it harms nothing that is there. */
+/** `quoin init`: the files that it writes, and that it leaves existing files intact. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

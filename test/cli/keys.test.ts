@@ -135,7 +135,7 @@ describe.each([
     expect(JSON.parse((await call('scan', '--json')).out)).toEqual([{ base64: key }]);
     expect((await call('del', key, '--base64')).out).toBe('1\n');
     expectFailure(await call('get', 'no base64!', '--base64'), 2, 'USAGE');
-    // What Node makes of an argument that is not UTF-8.
+    // Node.js decodes an argument that is not UTF-8 like this.
     expectFailure(await call('get', 'caf\uFFFD'), 2, 'USAGE');
   });
 

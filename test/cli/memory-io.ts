@@ -1,4 +1,4 @@
-/** A `CliIo` that keeps what is written. */
+/** A `CliIo` that records its output. */
 import { expect } from 'vitest';
 import type { CliIo } from '../../src/cli/io.js';
 import { run } from '../../src/cli/run.js';
@@ -15,7 +15,7 @@ export class MemoryIo implements CliIo {
   constructor(environment: Record<string, string | undefined> = {}, stdin: Buffer = Buffer.alloc(0)) {
     this.environment = environment;
     this.stdin = (async function* () {
-      // In two pieces, as a pipe would.
+      // Two chunks, as a pipe would deliver them.
       yield stdin.subarray(0, stdin.length >> 1);
       yield stdin.subarray(stdin.length >> 1);
     })();
@@ -61,7 +61,7 @@ export async function quoin(
   return { code, out: io.out, outBytes: io.outBytes, err: io.err };
 }
 
-/** One line on stderr that starts with the code, or is an object with it where JSON was asked for. */
+/** Expects one line on stderr that starts with the error code or, in JSON mode, is an object that holds it. */
 export function expectFailure(outcome: Outcome, exitCode: number, errorCode: string): void {
   expect(outcome.err.trimEnd().split('\n')).toHaveLength(1);
   const [, code] = /^(?:quoin: |\{"error":")([A-Z_]+)[:"]/.exec(outcome.err) ?? [];

@@ -1,4 +1,4 @@
-/** `quoin proxy` before a node that speaks TLS: what is typed decides how it is spoken to. */
+/** `quoin proxy` in front of a TLS node: the command line decides how the proxy connects to it. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
@@ -44,7 +44,7 @@ interface RunningCommand {
   readonly stop: () => Promise<number>;
 }
 
-/** It runs until it is stopped, at the latest when the test ends. */
+/** Starts the proxy, which runs until it is stopped or the test ends. */
 function startProxy(words: readonly string[], environment: CliIo['environment'] = {}): RunningCommand {
   const printed = { out: '', err: '' };
   let askToStop = (): void => undefined;

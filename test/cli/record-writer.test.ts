@@ -1,4 +1,4 @@
-/** Records of a backup on their way into a cluster. */
+/** Writing the records of a backup into a cluster. */
 import { expect, test } from 'vitest';
 import { RecordWriter } from '../../src/cli/backup/record-writer.js';
 import { Commands } from '../../src/cli/clients/resp-commands.js';
@@ -6,7 +6,7 @@ import type { Words } from '../../src/client/transport/resp-transport.js';
 
 const NOWHERE = { host: '127.0.0.1', port: 1, username: '', password: '' };
 
-/** Keeps what it is given, a little later. */
+/** A fake store that applies writes after a short delay. */
 class Store extends Commands {
   readonly values = new Map<string, string>();
   most = 0;
@@ -22,7 +22,7 @@ class Store extends Commands {
 
   override async bring(commands: readonly Words[]): Promise<void> {
     this.most = Math.max(this.most, ++this.#inFlight);
-    // The later it comes, the sooner it is done.
+    // Later writes finish sooner.
     for (let turns = this.#inFlight % 7; turns < 7; turns++)
       await new Promise((resolve) => setImmediate(resolve));
     for (const [, key, value] of commands) this.values.set(String(key), String(value));

@@ -1,4 +1,4 @@
-/** What a client of the proxy learns when the node that has its request gives no answer. */
+/** What a client of the proxy sees when the node that received its request does not respond. */
 import { createServer, get, type IncomingMessage, request, type Server } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -6,7 +6,7 @@ import { QuoinError } from '../../src/base/errors.js';
 import { RequestCarrier } from '../../src/cli/request-carrier.js';
 
 const carrier = new RequestCarrier();
-/** Ends each connection once a request is there. */
+/** Closes each connection as soon as a request arrives. */
 const node = createTcpServer((socket) => socket.once('data', () => socket.destroy()));
 let proxy: Server;
 let target: string;

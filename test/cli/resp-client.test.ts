@@ -5,7 +5,7 @@ import { QuoinError } from '../../src/base/errors.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
 import { RespError, RespReader, type RespValue } from '../../src/client/transport/resp-reader.js';
 
-/** Feeds the pieces and returns the replies. */
+/** Feeds the chunks to a reader and returns the replies. */
 function read(...pieces: readonly Buffer[]): RespValue[] {
   const replies: RespValue[] = [];
   const reader = new RespReader((reply) => replies.push(reply));

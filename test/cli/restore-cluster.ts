@@ -162,7 +162,7 @@ export class BackupWriter {
     invariant(this.#copy.failure === undefined, 'the copy has failed');
   }
 
-  /** Adds the present to the moments of an archive. */
+  /** Adds the current time as a restore point of the archive. */
   markMoment(): void {
     this.#copy.mark(++this.#moment);
     this.#takeBlocks();

@@ -94,7 +94,7 @@ function pickPolicy(random: SeededRandom, name: string, replications: readonly s
   };
 }
 
-/** Returns the description without what a new bucket cannot share with another one. */
+/** Returns the description without the fields that are unique to each bucket. */
 function toPolicy(bucket: BucketDescription): object {
   return { ...bucket, id: 0, name: '', slot: bucket.slot !== undefined };
 }

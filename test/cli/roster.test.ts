@@ -63,12 +63,12 @@ describe('the nodes of a local cluster', () => {
     expect(again).toEqual({ ...made, set: ['cluster.replicas=2', 'log.level=info'] });
     expect((await prepareCluster(again)).nodes.map(({ id }) => id)).toEqual(['n1', 'n2', 'c1', 'l1', 'n3']);
     expect(completedOptions({ dir })).toEqual(again);
-    // What --set says may be a password.
+    // A `--set` value may be a password.
     expect(statSync(join(dir, 'cluster.json')).mode & 0o077).toBe(0);
 
     expect(completedOptions({ dir, nodes: 3 }).nodes).toBe(3);
     await expect(prepareCluster(completedOptions({ dir, nodes: 3 }))).rejects.toThrow('--nodes 2, not 3');
-    // The whole command to type; the nodes of the other preset are no contradiction of their own.
+    // The error gives the whole command to type. The other preset's node count is not reported as a separate conflict.
     const sharded = prepareCluster(completedOptions({ dir, preset: 'simple' }));
     await expect(sharded).rejects.toThrow(`--dir ${dir} was made with --preset memory, not simple`);
     await expect(sharded).rejects.toMatchObject({
@@ -158,7 +158,7 @@ describe('the shards of a local store', () => {
     // The next `quoin up` has them too.
     expect((await prepareCluster(ofStore())).nodes).toHaveLength(8);
 
-    // Nodes of shards that the store gives up leave one by one.
+    // The nodes of removed shards leave one by one.
     mkdirSync(join(dir, 'shard3'));
     for (const id of names) await strikeNode(dir, id);
     expect(ids()).toHaveLength(4);

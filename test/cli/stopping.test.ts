@@ -1,4 +1,4 @@
-/** When a process that runs until it is told to stop takes the end of its terminal, or of its parent, for that. */
+/** When a long-running process treats the end of its terminal or of its parent as a request to stop. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -28,7 +28,7 @@ afterEach(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** Its path. */
+/** The path of the built `diary-process.ts`. */
 let diarist: string;
 beforeAll(async () => {
   diarist = await buildProgram(new URL('./diary-process.ts', import.meta.url));
@@ -37,7 +37,7 @@ beforeAll(async () => {
 interface Diary {
   readonly path: string;
   read(): string;
-  /** The id of the process, once it works. */
+  /** Resolves with the process id once the process is running. */
   pid(): Promise<number>;
 }
 
@@ -56,7 +56,7 @@ function diary(name: string): Diary {
   return made;
 }
 
-/** A shell's words that start the program; `PROGRAM`, its path, is in the environment. */
+/** Returns the shell command that starts the program; `PROGRAM`, its path, is in the environment. */
 const command = (to: Diary, before = ''): string =>
   `DIARY=${to.path} ${before} ${process.execPath} "$PROGRAM"`;
 
@@ -85,7 +85,7 @@ describe('A server', () => {
       expect(told).toEqual([false, true]);
     } finally {
       forget();
-      // This process is the test runner's: without its channel it would end when it has nothing to do.
+      // This is the test runner's process: with its IPC channel unreferenced it would exit when idle.
       process.channel?.ref();
     }
   });

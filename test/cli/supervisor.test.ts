@@ -1,4 +1,4 @@
-/** Where `quoin supervisor` does not open. */
+/** Cases in which `quoin supervisor` refuses to listen. */
 import { expect, test } from 'vitest';
 import { TestAuthority } from '../support/certificates.js';
 import { expectFailure, quoin } from './memory-io.js';

@@ -139,7 +139,7 @@ test('whoever may read the directory of a running node administers its users', a
   expect((await call('list')).out).toMatch(/^boss +password/m);
   const url = `redis://boss:${password}@${server.address}`;
   expect((await quoin(['user', 'list', '--url', url])).code).toBe(0);
-  // What it left behind is of no use at another node.
+  // The login that it left behind is not valid at another node.
   new LocalLogin(directory).open(server.address, false, SILENT_LOGGER);
   expectFailure(await call('list'), 1, 'UNREACHABLE');
   login.close();
@@ -186,7 +186,7 @@ describe('where all clients must log in', () => {
       'NOT_PERMITTED',
     );
     expect((await quoin(['get', 'app:1', '--user', 'admin', ...url], ADMIN)).out).toBe('v\n');
-    // A shell that belongs to the administrator may still ask as another user.
+    // A shell with the administrator's credentials can still send requests as another user.
     expect((await quoin(['get', 'app:1', '--url', `redis://app:secret@${resp.address}`], ADMIN)).out).toBe(
       'v\n',
     );

@@ -14,7 +14,7 @@ const BUCKETS = [
   { name: 'log', replication: 'quorum', n: 3, r: 1, w: 1 },
 ];
 
-/** A cluster of these nodes; those of `down` do not answer, and what they led has no leader yet. */
+/** Returns a cluster's status in which the nodes in `down` do not respond and the groups that they led have no leader yet. */
 function statusOf(count: number, down: readonly string[], returning: readonly string[] = []): ClusterStatus {
   const ids = Array.from({ length: count }, (_, index) => `n${index + 1}`);
   const group = { slots: 100, term: 1, commitIndex: 1, lag: null };
@@ -72,7 +72,7 @@ function waitingFor(status: ClusterStatus, waitsFor: readonly string[]): Cluster
   return { ...status, nodes: status.nodes.map((node) => (node.up ? { ...node, waitsFor } : node)) };
 }
 
-/** The others lead what these nodes led. */
+/** Gives each group a working member as its leader. */
 function ledByOthers(status: ClusterStatus): ClusterStatus {
   return {
     ...status,
@@ -87,7 +87,7 @@ function withNode(status: ClusterStatus, id: string, changes: Partial<NodeStatus
   };
 }
 
-/** This node is up, and does not have what the groups have written while it was away. */
+/** Marks a node as up, but missing the writes that its groups made while it was down. */
 function behind(status: ClusterStatus, id: string): ClusterStatus {
   const obstacles = status.groups.map(({ id: group }) => ({ group, text: 'waits for the latest writes' }));
   const groups = status.groups.map((group) => ({

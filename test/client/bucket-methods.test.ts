@@ -1,4 +1,4 @@
-/** What a bucket handle offers beyond reads and writes of one key, whichever way leads to the nodes. */
+/** Bucket methods other than single-key reads and writes, over every transport. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Bucket } from '../../src/client/bucket/bucket.js';
@@ -80,7 +80,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
         await new Promise((resolve) => setImmediate(resolve));
         return `value ${++computed}`;
       };
-      // Each handle is another one of the same client.
+      // These are separate handles of the same client.
       const handles = Array.from({ length: 20 }, () =>
         way === 'an embedded node' ? one : open.bucket(one.name),
       );

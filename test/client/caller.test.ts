@@ -1,4 +1,4 @@
-/** What the caller does for every call, whichever way it goes: its bounds, its deadline, and when it tries again. */
+/** What the caller does for every call on any transport: limits, deadline and retries. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { type ErrorCode, QuoinError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
@@ -30,7 +30,7 @@ class ScriptedCall extends Call<string> {
   readonly #outcomes: (Error | string)[];
   readonly #isRepeatable: boolean;
 
-  /** An attempt behind the last outcome is not answered. */
+  /** Attempts after the last outcome get no response. */
   constructor(
     outcomes: readonly (Error | string)[],
     { isWrite = false, isRepeatable = false, sizeBytes = 1 } = {},

@@ -36,7 +36,7 @@ function client(nodes: readonly string[], options: Partial<ConnectOptions> = {})
 
 const doorUrl = (): string => `http://${door.address}`;
 
-/** A node of our own making. */
+/** Starts a fake HTTP node with the given handler. */
 async function fakeHttp(
   handler: (request: IncomingMessage, response: ServerResponse) => void,
 ): Promise<string> {
@@ -183,7 +183,7 @@ describe('a client', () => {
     const slow = await fakeHttp((_request, response) => {
       waiting.push(response);
       most = Math.max(most, waiting.length);
-      // The last one of a full list lets all continue.
+      // The third waiting request releases all three.
       if (waiting.length === 3)
         setImmediate(() => {
           for (const one of waiting.splice(0)) one.writeHead(204, { etag: '"1"' }).end();

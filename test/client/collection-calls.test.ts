@@ -1,4 +1,7 @@
-/** The commands of typed handles when answers are lost, rights are missing and others write meanwhile; and the same commands as other clients send them. */
+/**
+ * Commands of typed handles with lost replies, missing rights and concurrent writers, and the same commands as other clients send
+ * them.
+ */
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
@@ -13,7 +16,7 @@ let open: OpenWay;
 afterEach(() => open.close());
 
 describe.each(['HTTP', 'the Redis protocol'] as const)('over %s', (way) => {
-  /** The nodes carry the call out, and its first answer says that the outcome is unknown, as after a failover. */
+  /** The nodes execute the call, but its first reply reports an unknown outcome, as after a failover. */
   async function inDoubt<Result>(call: () => Promise<Result>): Promise<Result> {
     for (const node of open.nodes) node.holding = true;
     const outcome = call();

@@ -1,4 +1,4 @@
-/** Typed handles, whichever way leads to the nodes. The nodes are fake, and share one real state machine. */
+/** Typed handles, over every transport. The nodes are fake, and share one real state machine. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { StoreRequest } from '../../src/api/resp/pending.js';

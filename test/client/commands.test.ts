@@ -5,7 +5,7 @@ import type { Seed } from '../../src/client/discovery/seeds.js';
 import { RespReader } from '../../src/client/transport/resp-reader.js';
 
 const CLOSE = Symbol('close');
-/** What a server answers to a command; undefined: nothing. */
+/** Returns a server's reply to a command, or undefined for no reply. */
 type Answer = (words: readonly string[]) => string | typeof CLOSE | undefined;
 
 const servers: Server[] = [];
@@ -14,7 +14,7 @@ afterEach(async () => {
   await Promise.all(servers.splice(0).map((server) => new Promise((resolve) => server.close(resolve))));
 });
 
-/** A server that answers what a client asks on connecting, and as told after that. */
+/** Starts a server that handles a client's connection setup itself, and replies to all other commands with `answer`. */
 async function serve(answer: Answer): Promise<Seed> {
   const server = createServer((socket) => {
     socket.on('error', () => undefined);

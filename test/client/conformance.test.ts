@@ -1,4 +1,4 @@
-/** What a bucket handle promises, whichever way leads to the nodes. */
+/** The guarantees of a bucket handle, over every transport. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { slotOf } from '../../src/base/slots.js';

@@ -1,4 +1,4 @@
-/** Options with wrong names have no effect, and the process says so: once for each, with the name that was meant. */
+/** Misspelled options are ignored with one warning each, which suggests the correct name. */
 import { afterEach, beforeEach, expect, type MockInstance, test, vi } from 'vitest';
 import { BucketHandle } from '../../src/client/bucket/bucket-handle.js';
 import { connect } from '../../src/client/index.js';

@@ -1,4 +1,4 @@
-/** Locks, elections and jobs of a bucket, whichever way leads to the nodes. */
+/** Locks, elections and jobs of a bucket, over every transport. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import type { Bucket } from '../../src/client/index.js';
@@ -104,7 +104,7 @@ describe('a holder that cannot reach the cluster', () => {
         token = held.token;
         node.holding = true;
         expect(await lossOf(held)).toBe('LOCK_LOST');
-        // The store has carried out what it has not answered, so its lease runs longer than the holder knows.
+        // The store has executed the requests whose replies it holds back, so the lease lasts longer than the holder knows.
         expect(leaseEndsMs()).toBeGreaterThan(Date.now());
       },
       { ttlMs: 1000 },

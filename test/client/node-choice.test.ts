@@ -1,4 +1,4 @@
-/** Which node is asked next, and what an address may look like. */
+/** Selection of the next node, and the syntax of addresses. */
 import { describe, expect, test } from 'vitest';
 import { type NodeAddress, NodeChoice, parseNodeUrl } from '../../src/client/discovery/node-choice.js';
 import { loginIn } from '../../src/client/transport/login.js';
@@ -81,7 +81,7 @@ describe('an address of a node', () => {
 
   test.each(['#', '?', '/', '\\'])('is not read from a URL whose password has a bare %s', (character) => {
     const read = (start: string) => () => parseNodeUrl(`http://me:${start}${character}56@127.0.0.1:8001`);
-    // Without letters the first part of it passes for a port.
+    // If the password begins with digits only, that part looks like a port.
     for (const start of ['xyz', '34']) expect(read(start)).toThrow(/^(?!.*(xyz|34|56)).*%23/);
     const encoded = `http://me:34${encodeURIComponent(character)}56@127.0.0.1:8001`;
     expect(parseNodeUrl(encoded).host).toBe('127.0.0.1');

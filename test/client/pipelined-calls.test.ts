@@ -52,7 +52,7 @@ async function cut(node: FakeNode): Promise<void> {
 /** The node that leads the third of the slots in which the key `a` lies. */
 const leader = (): FakeNode => open.nodes[2]!;
 
-/** Lets the leader carry a call out, and loses its answer. */
+/** Lets the leader execute a call, and drops its reply. */
 async function losingAnswer<T>(call: () => Promise<T>): Promise<T> {
   leader().holding = true;
   const outcome = call();

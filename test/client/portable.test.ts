@@ -1,4 +1,4 @@
-/** The client where there is nothing of Node.js: as a bundler makes it for browsers and edge runtimes. */
+/** The client without Node.js APIs, as a bundler builds it for browsers and edge runtimes. */
 import { createContext, runInContext } from 'node:vm';
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** What a program and the command line are told to do when no node answers as they expect. */
+/** The remedies that the client and the command line show when no node responds as expected. */
 import { createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type QuoinError } from '../../src/client/index.js';
@@ -6,7 +6,7 @@ import { quoin } from '../cli/memory-io.js';
 
 const TIMEOUT_MS = 300;
 
-/** A Redis port that gives one answer, whatever it is asked, and hangs up. */
+/** Opens a Redis port that sends the same reply to any request and then closes the connection. */
 async function portThatAnswers(line: string): Promise<string> {
   const server = createServer((socket) => {
     socket.on('error', () => undefined);

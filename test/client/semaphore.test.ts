@@ -1,4 +1,4 @@
-/** Bounded concurrency: what begins, and what waits. */
+/** Bounded concurrency: which work starts and which waits. */
 import { describe, expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { Gate } from '../../src/client/transport/semaphore.js';

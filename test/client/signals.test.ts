@@ -1,4 +1,4 @@
-/** Every call takes a signal and rejects with its reason, whichever way leads to the nodes. */
+/** Every call takes a signal and rejects with its reason, over every transport. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

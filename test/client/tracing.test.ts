@@ -1,4 +1,4 @@
-/** Calls of an application that traces with OpenTelemetry, whose own packages take the spans. */
+/** Tracing of client calls, with spans collected by the real OpenTelemetry packages. */
 import { SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import {
   BasicTracerProvider,

@@ -8,7 +8,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-/** A clock that was told the time by a report that took no time, at 0 on the machine's own clock. */
+/** Returns a clock that was synchronized by a report with no round-trip time, at local monotonic time 0. */
 function knowing(): { readonly clock: VersionClock; readonly at: (nowMs: number) => void } {
   const now = vi.spyOn(performance, 'now').mockReturnValue(0);
   const clock = new VersionClock();
@@ -34,7 +34,7 @@ describe('versions that a client gives', () => {
 
   test('go by the closest report, until a later one proves it wrong', () => {
     const { clock, at } = knowing();
-    // It took 400 ms, and agrees.
+    // This report took 400 ms and agrees with the first.
     clock.learn(TIME_MS + 1100, 800, 1200);
     at(1000);
     expect(versionMs(clock.next() ?? 0)).toBe(TIME_MS + 1000);

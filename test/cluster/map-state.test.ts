@@ -350,7 +350,7 @@ describe('a node that comes back', () => {
     expect(codeOf(renew('first', before.incarnation))).toBe('WRONG_ARGUMENTS');
     expect(state.map.nodes[1]).toMatchObject({ incarnation: 'second', forgot: true });
     expect(renew('third', 'second')).toMatchObject({ ok: true });
-    // As a log of before has it.
+    // An entry as older logs contain it.
     expect(renew('fourth')).toMatchObject({ ok: true });
     expect(state.map.nodes[1]).toMatchObject({ incarnation: 'fourth' });
   });

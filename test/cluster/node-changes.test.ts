@@ -14,7 +14,7 @@ import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
 import { describeNode } from '../support/fake-node.js';
 
-/** Unlike those of other tests, each has its address. */
+/** Unlike in other tests, each node has its own address. */
 const nodeAt = (id: string) => ({ ...describeNode(id), grpc: `${id}:9001` });
 
 class Cluster {
@@ -53,7 +53,7 @@ class Cluster {
     return this.apply({ change: 'configure-node', node: { ...known, ...changes } });
   }
 
-  /** Each group's leader says that the members are those of the map. */
+  /** Each group's leader reports that its members match the map. */
   settle(): void {
     for (const { id } of this.map.groups)
       this.apply({ change: 'settle-group', group: id, epoch: this.map.epoch });

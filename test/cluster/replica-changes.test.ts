@@ -90,7 +90,7 @@ describe('the replicas of eventual buckets', () => {
       expect(replicas.now).toContain('n4');
     }
     cluster.settleGroups();
-    // It holds keys that the new one lacks.
+    // n2 still holds keys that the new node lacks.
     expect(cluster.map.nodes.map(({ id }) => id)).toContain('n2');
     cluster.fill('n4', since - 1);
     expect(cluster.replicas.begun).toBe(since);
@@ -123,7 +123,7 @@ describe('the replicas of eventual buckets', () => {
     cluster.apply({ change: 'replace-node', id: 'n3', by: 'n6' });
     const all = cluster.before;
     expect([...awaitedNodes(cluster.map)].sort()).toEqual(['n5', 'n6']);
-    // It does not know yet that others have changed since.
+    // n5 does not know yet that other replicas have changed since.
     cluster.fill('n5', since);
     expect(cluster.before).toEqual(all.filter((before) => before.includes('n3')));
     cluster.fill('n5');

@@ -191,7 +191,7 @@ describe('a plan for slots', () => {
     const state = new State();
     const before = state.map.slotOwners;
     state.plan({ first: 5000, last: 5999, group: 3 });
-    // 5461 slots are group 1's.
+    // Group 1 owns 5461 slots.
     expect(brief(state.map.moves)).toEqual(['5000-5460 1>3 #2', '5461-5999 2>3 #2']);
     expect(state.map.slotOwners).toBe(before);
     state.moved({ first: 5000, last: 5010, movement: 2 });
@@ -220,7 +220,7 @@ describe('a plan for slots', () => {
     state.plan({ first: 7, last: 7, group: 2 });
     state.plan({ first: 7, last: 7, group: 3 });
     expect(brief(state.map.moves)).toEqual(['7-7 1>2 #2', '7-7 2>3 #3']);
-    // Back to where it comes from, and then to stay where it is going anyway.
+    // The slot is sent back to its source, and then to the target that it is already migrating to.
     state.plan({ first: 7, last: 7, group: 1 });
     expect(brief(state.map.moves)).toEqual(['7-7 1>2 #2', '7-7 2>1 #4']);
     state.plan({ first: 7, last: 7, group: 2 });

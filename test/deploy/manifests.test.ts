@@ -1,4 +1,4 @@
-/** The files in `deploy/` are valid, and what they start are nodes with the configuration that they mean. */
+/** The files in `deploy/` are valid, and start nodes with the intended configuration. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ import {
   unitCommand,
 } from '../support/manifests.js';
 
-/** What `quoin start` makes of a command line. */
+/** Returns the configuration that `quoin start` derives from a command line. */
 function configurationOf({ words, configuration = '' }: NodeCommand): NodeConfiguration {
   expect(words.slice(0, 2)).toEqual(['start', '--restart']);
   const afterSet = words.slice(words.indexOf('--set') + 1);
@@ -27,7 +27,7 @@ function configurationOf({ words, configuration = '' }: NodeCommand): NodeConfig
   return parseConfiguration(configuration, 'manifest', end < 0 ? afterSet : afterSet.slice(0, end));
 }
 
-/** The first nodes name each other by the names that they have. */
+/** Checks that the initial nodes refer to each other by their advertised names. */
 function expectCluster(commands: readonly NodeCommand[]): void {
   const nodes = commands.map(configurationOf);
   expect(nodes.map(({ node }) => node.id)).toEqual(commands.map(({ id }) => id));

@@ -108,7 +108,7 @@ describe('the dashboard', () => {
     const queries = ROWS.flatMap(({ panels }) => panels).flatMap((panel) => panel.queries);
     const rules = queries.map(({ query }, index) => ({
       record: `panel_${index}`,
-      // Grafana puts these in.
+      // Grafana substitutes these variables.
       expr: query.replaceAll('$__rate_interval', '5m').replaceAll('$node', '.*'),
     }));
     promtool('check', 'rules', inFile('panels.yaml', { groups: [{ name: 'panels', rules }] }));

@@ -1,4 +1,4 @@
-/** The application's side of an embedded node, over a thread of the test's own. */
+/** The application's side of an embedded node, with a fake worker thread. */
 import { EventEmitter, once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -46,7 +46,7 @@ class FakeThread extends EventEmitter implements NodeThread {
     this.say({ kind: 'answers', packet: writer.take() });
   }
 
-  /** The thread comes to the end that it was asked for. */
+  /** Simulates the thread's exit after a stop request. */
   leave(): void {
     this.say({ kind: 'stopped' });
     this.emit('exit');
@@ -276,7 +276,7 @@ describe('the directory of an embedded node', () => {
     const lock = take();
     const [pid, start] = readFileSync(join(directory, 'LOCK'), 'utf8').split('\n');
     lock.release();
-    // What a thread leaves behind where the kernel gives no lock.
+    // The lock file that a thread leaves behind on systems without kernel locks.
     writeFileSync(join(directory, 'LOCK'), `${pid}\n${start}\nthread\n`);
     expect(take).toThrow(expect.objectContaining({ code: 'DIRECTORY_IN_USE' }));
     thread.emit('exit');

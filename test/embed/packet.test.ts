@@ -1,4 +1,4 @@
-/** Calls and answers as bytes: what goes in comes out, and bad packets are refused. */
+/** Encoding of calls and responses: they round-trip, and bad packets are rejected. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DecodeError } from '../../src/base/bytes.js';
@@ -15,7 +15,7 @@ import {
   readCalls,
 } from '../../src/embed/packet.js';
 
-/** As another thread gets it. */
+/** Returns the packet as another thread receives it. */
 const transferred = (packet: Packet): Packet => structuredClone(packet, { transfer: buffersOf(packet) });
 
 function packetOf(calls: readonly Call[]): Packet {
@@ -50,7 +50,7 @@ function legible(value: unknown): unknown {
 const legibleCalls = (calls: readonly Call[]): unknown[] =>
   calls.map((call) => ({ ...call, args: legible(call.args) }));
 
-// Beyond the size at which bytes travel as a buffer of their own, now and then.
+// Some values exceed the size at which bytes are transferred in a buffer of their own.
 const bytes = fc.oneof(
   { weight: 9, arbitrary: fc.uint8Array({ maxLength: 50 }).map((array) => Buffer.from(array)) },
   { weight: 1, arbitrary: fc.integer({ min: 32_767, max: 32_769 }).map((size) => Buffer.alloc(size, 'ab')) },

@@ -1,6 +1,6 @@
 /**
- * The order of use: against a plain list as its model, through writes, reads, removals, moves of memory and a late start; and
- * what evicting by it means.
+ * Checks the access order against a plain list as its model, through writes, reads, removals, memory compaction and a late start
+ * of tracking. Also tests eviction in that order.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -29,7 +29,7 @@ function touch(engine: MemoryEngine, name: string): boolean {
   return engine.access.touch(tokenOf(key), key);
 }
 
-/** Names from the longest unused on, with how long each was not used. */
+/** Returns key names with their idle times, least recently used first. */
 function unused(access: AccessTracker, order: number, leastMs = 0): [string, number][] {
   const seen: [string, number][] = [];
   access.findIdle(order, leastMs, Number.POSITIVE_INFINITY, (key, _version, _expiresAtMs, idleMs) => {
@@ -48,7 +48,7 @@ function coldest(access: AccessTracker, policy: AccessPolicy, maxKeys: number, r
   return names;
 }
 
-/** The reference: names with the time of their last use, the longest unused first. */
+/** The reference model: names with their last access time, least recently used first. */
 class Model {
   readonly uses = new Map<string, number>();
   nowMs = 0;
@@ -93,7 +93,7 @@ describe('the order of use', () => {
           if (at === trackedFrom) {
             access.track();
             access.timeMs = startMs + model.nowMs;
-            // What was there counts as used now, in whatever order.
+            // Existing keys count as used now, in arbitrary order.
             for (const known of [...model.uses.keys()].sort((left, right) => {
               return tokenOf(Buffer.from(left)) - tokenOf(Buffer.from(right));
             }))
@@ -233,7 +233,7 @@ describe('the memory of an engine under a bound', () => {
     for (let i = 0; i < 60_000; i++) put(engine, `k${i}`, 100);
     const full = access.memoryBytes();
     for (let i = 0; i < 60_000; i++) if (random.integer(10) < 7) remove(engine, `k${i}`);
-    // Hardly a slab is empty by chance.
+    // Random removals leave hardly any slab empty.
     expect(access.freeBytes()).toBeGreaterThan(full / 2);
     const kept = engine.keyCount();
     const digest = engine.digestOfSlot(slotOf(Buffer.from('k7')));
@@ -270,7 +270,7 @@ describe('the memory of an engine under a bound', () => {
     });
     const used = access.memoryBytes() - access.freeBytes();
     expect(used).toBeGreaterThan(cells * 0.9);
-    // Beside them: 400 bytes for each slab, and the statistics' pages.
+    // The overhead is 400 bytes for each slab, plus the pages of the statistics.
     expect(used).toBeLessThan(cells * 1.1 + 450_000);
     engine.clear();
     expect(access.freeBytes()).toBe(0);

@@ -1,4 +1,4 @@
-/** The tokens of clustered elements, which are part of the format on disk and between nodes. */
+/** The key hashes of clustered elements, which are part of the format on disk and between nodes. */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { elementsIdOf, hashElementKey, placesOf } from '../../src/base/key-places.js';
 import { firstTokenOfSlot, hash32, TOKEN_END } from '../../src/base/slots.js';

@@ -1,6 +1,6 @@
 /**
- * What every storage engine must do, as one function: a new engine adopts it in one line. The heart is a model-based
- * property test against a plain Map, through checkpoints and restarts where the engine has them.
+ * The conformance suite for storage engines, which a new engine runs with one call. Its core is a model-based property test
+ * against a plain Map, through checkpoints and restarts where the engine has them.
  */
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -11,11 +11,11 @@ import type { EngineRecord } from '../../src/engine/record.js';
 import { DELETED_EXPIRY_MS, type Engine, type EngineMergeResult } from '../../src/engine/types.js';
 import { effort } from '../support/effort.js';
 
-/** One engine under test, with what it takes to make it durable, where it can be. */
+/** An engine under test, with checkpoint and restart hooks if it is durable. */
 export interface EngineHarness {
   /** The engine as opened last. */
   engine(): Engine;
-  /** Begins to write back; harmless while that is going on. */
+  /** Starts a checkpoint; does nothing if one is already running. */
   beginCheckpoint?(): void;
   /** Waits for a checkpoint in flight. */
   endCheckpoint?(): Promise<void>;
@@ -115,7 +115,7 @@ function expectedVersions(entries: readonly Entry[]): string[] {
   );
 }
 
-/** Compared as text: a byte-wise diff of large buffers is of no use to anyone. */
+/** Formats entries as text, since a byte-wise diff of large buffers is unreadable. */
 function shown(entries: readonly Entry[]): string[] {
   return entries.map(
     ({ token, key, value, version, expiresAtMs }) =>
@@ -123,7 +123,7 @@ function shown(entries: readonly Entry[]): string[] {
   );
 }
 
-/** The digest that this content must have, however it came to be. */
+/** Returns the digests that this content must have, regardless of the order of writes. */
 function digestsOf(entries: readonly Entry[]): Map<number, number> {
   const fresh = new MemoryEngine();
   for (const { token, key, value, version, expiresAtMs } of [...entries].reverse())
@@ -190,7 +190,7 @@ const merge: fc.Arbitrary<Operation> = fc
     token: tokens,
     key: keys,
     value: values,
-    // Few different ones, so that equal versions meet.
+    // Versions mostly come from a small range, so that equal versions occur.
     version: fc.oneof(fc.integer({ min: 1, max: 4 }), fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
     expiresAtMs: fc.oneof(fc.constantFrom(0, DELETED_EXPIRY_MS, 5), expiries),
   })
@@ -266,7 +266,7 @@ async function carryOut(harness: EngineHarness, model: Model, operation: Operati
       return;
     }
     case 'prefetch':
-      // Must change nothing: what follows would differ from the model.
+      // A prefetch must change nothing, or later operations would differ from the model.
       engine.prefetch(Float64Array.from(operation.tokens), 0, operation.tokens.length);
       return;
     case 'clear-slot':
@@ -303,7 +303,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
       harness.engine().put(tokenOf(key(text)), key(text), value, version, expiresAtMs);
     const read = (text: string): EngineRecord | undefined =>
       harness.engine().get(tokenOf(key(text)), key(text));
-    /** Runs the same checks before and after what is written comes to rest on disk. */
+    /** Runs the same checks before and after the writes are persisted. */
     const atRestToo = async (check: () => void): Promise<void> => {
       check();
       harness.beginCheckpoint?.();

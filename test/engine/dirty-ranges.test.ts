@@ -6,7 +6,7 @@ import { DirtyRanges } from '../../src/engine/dirty-ranges.js';
 const tokens = fc.oneof(
   fc.integer({ min: 0, max: TOKEN_END / 4 - 1 }).map((part) => part * 4),
   fc.constantFrom(0, 4, TOKEN_END - 4, TOKEN_END / 2 - 4, TOKEN_END / 2),
-  // Neighbours, so that parts grow together.
+  // Adjacent key hashes, so that ranges merge.
   fc.integer({ min: 0, max: 200 }).map((part) => part * (TOKEN_END / 2 ** 17)),
 );
 

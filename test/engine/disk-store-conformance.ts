@@ -1,4 +1,4 @@
-/** What every disk store must do, as one function. */
+/** The conformance suite for disk stores. */
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { firstTokenOfSlot, slotOfToken, TOKEN_END, tokenOf } from '../../src/base/slots.js';
@@ -7,7 +7,7 @@ import type { DiskStore, DiskTable, DiskWrite } from '../../src/engine/types.js'
 import { effort } from '../support/effort.js';
 import { commit, contents, writeOf } from './disk-writes.js';
 
-/** One place on a disk, and ways to treat it badly. */
+/** A store's location on disk, with ways to damage it. */
 export interface DiskStoreHarness {
   /** Opens the store there; one at a time. */
   open(): Promise<DiskStore>;

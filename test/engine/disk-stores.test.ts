@@ -1,4 +1,7 @@
-/** Large checkpoints, which reach the home store in portions; and those that find no room when they have been decided. */
+/**
+ * Large checkpoints, which reach the home store in several commits, and checkpoints that run out of space after they have been
+ * decided.
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
@@ -131,7 +134,7 @@ describe('a disk that is full', () => {
   const home = new SimulatedDiskContents();
   const side = new SimulatedDiskContents();
 
-  /** All stores of a process, one in the other as a node has them. */
+  /** Opens all stores of a process, nested as in a node. */
   async function open(isFull: { home: boolean; side: boolean }): Promise<PatientStore> {
     const store = new SimulatedDiskStore(home, { clock, isFull: () => isFull.home });
     const stores = new DiskStores({

@@ -1,4 +1,7 @@
-/** What tests write to disk stores, and find there. Programs that are killed use it too, so it needs no test runner. */
+/**
+ * Helpers that write to and read from disk stores. Child processes that get killed use them too, so they do not depend on the
+ * test runner.
+ */
 import { TOKEN_END, tokenOf } from '../../src/base/slots.js';
 import type { DiskBatch, DiskStore, DiskTable, DiskWrite } from '../../src/engine/types.js';
 

@@ -248,7 +248,7 @@ describe('buckets of the engine host', () => {
   test('what waits there of a slot is known to be damaged, also after the next checkpoint', async () => {
     const machine = new Machine();
     const key = Buffer.from('\0key');
-    // Buckets share the table, so that tokens are not those of its keys.
+    // Buckets share the table, so a record's key hash is not the hash of its stored key.
     const token = tokenOf(key.subarray(1));
     machine.host.openStage(1).put(token, key, Buffer.from('v'), 1, 0);
     await machine.checkpoint();

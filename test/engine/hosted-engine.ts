@@ -1,4 +1,4 @@
-/** Engines as nodes have them, for the tests that all engines pass. */
+/** Engines set up as in a node, for the conformance tests. */
 import { expect } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
 import { SimulatedSideStore } from '../../sim/side-store.js';
@@ -54,7 +54,7 @@ export interface HostedHarness extends Required<EngineHarness> {
   crash(): Promise<void>;
 }
 
-/** An engine as a node has it: through the engine host, with checkpoints. */
+/** Opens an engine as a node does: through the engine host, with checkpoints. */
 export function hosted(bucket: HostedBucket, stores: StoreSource): HostedHarness {
   const openDiskStore = (): DiskStore => stores.open();
   let host = new EngineHost({ openDiskStore, clock });

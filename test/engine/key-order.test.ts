@@ -21,7 +21,7 @@ const SLOT = 1234;
 const BUCKET = { id: 3, name: 'bucket', slot: SLOT };
 const EVERYTHING: KeyRange = { from: Buffer.alloc(0), to: undefined };
 
-/** Long ones have a common beginning, and are about as long as the keys of a disk engine can be, or far longer. */
+/** These keys share a prefix, and are about as long as a disk engine's key limit, or far longer. */
 const LONG_KEYS = [1899, 1900, 1901, 1978, 60_000].flatMap((length) =>
   ['', 'a', 'b'].map((last) => Buffer.from('k'.repeat(length) + last)),
 );
@@ -353,7 +353,7 @@ describe('a tree of keys', () => {
     let most = 0;
     for (const share of [0.9, 0.5, 0.1, 0]) {
       for (let change = 0; change < 6000; change++) {
-        // Numbers of different lengths have beginnings in common, and what follows them takes room.
+        // Numbers of different lengths share prefixes, and the suffix makes the keys large.
         const name = `${integer(3)}/${integer(10 ** (1 + integer(4)))}${'x'.repeat(120)}`;
         if (random() < share) {
           tree.add(Buffer.from(name));
@@ -369,7 +369,7 @@ describe('a tree of keys', () => {
       cache.flush();
       most = Math.max(most, pages.keyCount());
     }
-    // More than one inner page has entries for.
+    // That is more pages than one inner page can refer to.
     expect(most).toBeGreaterThan(300);
     for (const name of present) tree.remove(Buffer.from(name));
     cache.flush();

@@ -1,4 +1,4 @@
-/** Tables of buckets whose keys live together, on real files: the stores check where each key must be. */
+/** Tables of buckets whose keys live together, on real files, where the stores verify each key's position. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -79,7 +79,7 @@ describe('the LMDB store', () => {
     await commit(store, {
       tables: new Map([['t', Array.from({ length: 20_000 }, (_, i) => writeOf(`key ${i}`, 'v'))]]),
     });
-    // At most 2000 writes a turn.
+    // At most 2000 writes in each event loop iteration.
     expect(pauses).toBeGreaterThanOrEqual(9);
     await store.close();
   });
@@ -92,7 +92,7 @@ describe('the LMDB store', () => {
     function* writes(): Generator<DiskWrite> {
       for (; written < keys; written++) yield writeOf(`{user}${String(written).padStart(5, '0')}`, 'v');
     }
-    // While nothing more is due than is done, the share is asked for again and again.
+    // While the writer is on schedule, it polls the due share repeatedly.
     let restedAt = 0;
     let asked = { at: 0, times: 0 };
     const dueShare = (): number => {
@@ -199,7 +199,7 @@ describe('the LMDB store', () => {
       const outcome = await readAll(directory).catch((error: QuoinError) => error.code);
       found.set(outcome, (found.get(outcome) ?? 0) + 1);
     }
-    // What is whole then are pages that nothing uses any more.
+    // The outcome is 'whole' only if the damaged page is no longer in use.
     expect([...found.keys()].sort()).toEqual(['CHECKPOINT_DAMAGED', 'VALUE_DAMAGED', 'whole']);
     expect(found.get('CHECKPOINT_DAMAGED')).toBeGreaterThan(20);
   });
@@ -286,7 +286,7 @@ describe('the LMDB store', () => {
     await store.close();
     const opened = openLmdb(directory);
     const table = opened.openTable('t');
-    // Pages are freed and used again for other things while the rest is looked at.
+    // Pages are freed and reused while the rest is being checked.
     for (const version of variants([2, 3, 4, 5, 6, 7], 3)) {
       const gone = Array.from({ length: 500 }, (_, i) => `key ${version * 3000 + i}`);
       for (const name of gone) model.delete(name);
@@ -328,7 +328,7 @@ describe('the LMDB store', () => {
   });
 
   test('when the disk is full the commit fails with that reason, nothing of it remains, and a smaller one succeeds', () => {
-    // The shell bounds the size of files; the system then answers as a full disk does.
+    // The shell limits the file size, so writes fail as on a full disk.
     const script = fileURLToPath(new URL('./lmdb-full-disk.ts', import.meta.url));
     const run = spawnSync(
       'bash',
@@ -346,7 +346,7 @@ describe('the LMDB store', () => {
   });
 });
 
-/** Makes the store's format a later one, as its own later version would. */
+/** Raises the store's format number, as a later version would. */
 function flipFormat(file: string): void {
   const bytes = readFileSync(file);
   for (let at = bytes.indexOf('quoin-lmdb/1'); at >= 0; at = bytes.indexOf('quoin-lmdb/1', at + 1))

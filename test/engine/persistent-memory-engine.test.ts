@@ -16,7 +16,7 @@ class MergedMachine extends Machine {
     });
   }
 
-  /** What is on the disk, as a process that starts now finds it. */
+  /** Returns the contents on disk, as a newly started process finds them. */
   durable(): Record<string, string> {
     this.start();
     return contents(this.engine());

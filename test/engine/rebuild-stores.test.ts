@@ -1,4 +1,4 @@
-/** Damaged LMDB files are rebuilt from what can be read of them; what cannot is told, never taken for absent. */
+/** Damaged LMDB files are rebuilt from their readable records. Unreadable records are reported, never treated as absent. */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -96,7 +96,7 @@ test.each([
   await engines.close();
   const file = join(directory, 'data.mdb');
   const bytes = readFileSync(file);
-  // The only node of the only leaf: its key lies eight bytes behind its beginning, and the flags four.
+  // The only node of the only leaf: its key is at offset 8 and its flags are at offset 4.
   const node = bytes.indexOf(diskKey(token, key)) - 8;
   bytes[place === undefined ? node + 4 : node - (node % 4096) + place] = flags;
   writeFileSync(file, bytes);
@@ -132,7 +132,7 @@ test('a key that a damaged page hides while the store is open does not count as 
     engine.put(token, key, value!, version, 0);
   }
   await checkpoint(engines);
-  // What was written last stays in memory until then.
+  // The most recent writes stay in memory until the next checkpoint.
   const { token: other } = writeOf('other', '');
   engine.put(other, Buffer.from('other'), Buffer.from('1'), 1, 0);
   await checkpoint(engines);

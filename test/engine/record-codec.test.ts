@@ -18,7 +18,7 @@ test.each([
   expect(stored).toEqual({ key, record: { value: VALUE, version, expiresAtMs } });
   const { summary } = decodeKeyAndSummary('t', diskKey(token, key), bytes);
   expect(summary).toMatchObject({ version, expiresAtMs, dataBytes: key.length + VALUE.length });
-  // Which record it was is known after any change of one byte.
+  // The record can still be identified after any single-byte change.
   for (let at = 0; at < 50; at++) {
     const changed = Buffer.from(bytes);
     changed[at % bytes.length]! ^= 1 + ((at * 37) % 255);

@@ -10,7 +10,7 @@ import { commit, contents, writeOf } from './disk-writes.js';
 import { removeDirectory, temporaryDirectory } from './support-lmdb.js';
 import { openStoresFor } from './support-stores.js';
 
-/** Through the library itself, for RocksDB would notice a change in its files. */
+/** Flips the bit through the library, because RocksDB would detect a change in its files. */
 async function flipValueBit(directory: string, table: string, key: Buffer, value: Buffer): Promise<void> {
   const { RocksLevel } = loadRocksDb(new RealDisk());
   const database = new RocksLevel(join(directory, 'rocksdb'), {});
@@ -82,7 +82,7 @@ test('a store that is gone, or of another time than the one beside it, is refuse
     const stores = await openStoresFor(directory, 'rocksdb');
     stores.openTable('t');
     await commit(stores, { tables: new Map([['t', [writeOf('x', `${version}`, version)]]]) });
-    // Bytes of the redo go with the next commit that does not need any.
+    // The redo bytes are removed by the next commit that needs no redo.
     await commit(stores, { notes: new Map([['n', Buffer.from('1')]]) });
     await stores.close();
   };

@@ -36,7 +36,7 @@ function sizeOf(directory: string): number {
   return filesOf(directory).reduce((bytes, path) => bytes + statSync(path).size, 0);
 }
 
-/** As `quoin verify` finds it. */
+/** Returns the damage that `quoin verify` would find. */
 function damageOf(directory: string): readonly unknown[] {
   return findFileDamage(disk, `${directory}/memory`, readNote(disk, directory, FILES_NOTE)!);
 }
@@ -178,7 +178,7 @@ describe('the files of memory engines', () => {
       expect(shares).toEqual(shares.toSorted((a, b) => a - b));
       engine = host.open({ ...BUCKET, mergesRecords });
       expect(engine.keyCount()).toBe(4900);
-      // It goes on from there as any other.
+      // From here on it works like any other store.
       for (const { token, key } of writesOf(200, '')) engine.remove(token, key);
       await checkpoint();
       await host.close();
@@ -242,7 +242,7 @@ describe('the files of memory engines', () => {
         for (const write of writesOf(4000, value, version)) put(write);
         await checkpoint();
       }
-      // Files that do not count any more go with the next checkpoint, in the background.
+      // Obsolete files are removed in the background by the next checkpoint.
       await checkpoint();
       await expect.poll(() => sizeOf(directory)).toBeLessThan(3 * engine.dataBytes() + 512 * 1024);
       const digest = engine.digestOfRange(0, TOKEN_END);
@@ -292,7 +292,7 @@ describe('the files of memory engines', () => {
     const middle = whole.length >> 1;
     let damaged = 0;
     const wrongs: ((bytes: Buffer) => Buffer)[] = [
-      // The head of the first block, a page within another, the end of the file.
+      // Damages the header of the first block, a page within another block, and the end of the file.
       (bytes) => bytes.fill(0, 0, 10),
       (bytes) => bytes.fill(1, middle, middle + 4096),
       (bytes) => bytes.subarray(0, bytes.length - 5000),
@@ -306,7 +306,7 @@ describe('the files of memory engines', () => {
       cpSync(original, directory, { recursive: true });
       writeFileSync(filesOf(directory)[0]!, wrong(Buffer.from(whole)));
       expect(damageOf(directory).length).toBeGreaterThan(0);
-      // What is known of the damage stays known when it has gone from the files.
+      // The damage stays recorded after the damaged bytes have gone from the files.
       for (let round = 0; round < 2; round++) {
         await start();
         let unreadable = 0;

@@ -1,4 +1,4 @@
-/** How much room the slabs have for records of whatever sizes, and what becomes of records when there is none left. */
+/** Slab capacity for records of various sizes, and what happens to records when it is exhausted. */
 import { describe, expect, test, vi } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
 import { LIMITS } from '../../src/base/limits.js';
@@ -15,7 +15,7 @@ import {
 const GIB = 1024 ** 3;
 const ALL_SIZES = [...new Set(Array.from({ length: MAX_CELL_BYTES - 23 }, (_, i) => cellBytesFor(i + 24)))];
 
-/** Bytes in slabs when their numbers run out, while the sizes of records grow alike; `weights`: their shares. */
+/** Returns the bytes held when slab numbers run out, while all record sizes grow in the proportions of `weights`. */
 function roomFor(sizes: readonly number[], weights: readonly number[], fine: boolean): number {
   const classes = sizes.map((cellBytes, i) => ({ cellBytes, weight: weights[i]!, bytes: 0 }));
   let total = 0;
@@ -79,7 +79,7 @@ describe('a store with few slabs left', () => {
     expect(store.isFull).toBe(true);
     store.free(references[0]!);
     expect(store.isFull).toBe(false);
-    // A large record is no sign of want.
+    // A large record does not mean that the store is full.
     put(store, MAX_CELL_BYTES, 1);
     expect(store.isFull).toBe(false);
     vi.restoreAllMocks();

@@ -8,7 +8,10 @@ const SLOT = 5;
 const FIRST = firstTokenOfSlot(SLOT);
 const RECORDS = 20_000;
 
-/** Records with digests and sizes. Those with a damaged head are skipped, and their share is in the statistics until it is corrected. */
+/**
+ * Records with digests and sizes. A record with a damaged header is skipped, but counts in the statistics until these are
+ * corrected.
+ */
 class Records {
   readonly #records = new Map<number, number>();
   readonly #damaged = new Set<number>();

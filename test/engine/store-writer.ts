@@ -17,7 +17,7 @@ const slot = slotOfToken(tokenOf(Buffer.from('{s}')));
 const range = { fromToken: firstTokenOfSlot(slot), toToken: firstTokenOfSlot(slot + 1) };
 for (let batch = Number(store.note('batch') ?? 0) + 1; ; batch++) {
   const writes = Array.from({ length: KEYS }, (_, i) => writeOf(`key ${i}`, `${batch}`.repeat(20), batch));
-  // Another name for each batch: without the clear, an earlier one's would remain.
+  // Each batch uses a different key, so an earlier batch's key would remain without the clear.
   const tagged = writeOf(`{s}${batch}`, `${batch}`.repeat(20), batch);
   await commit(store, {
     cleared: new Map([['b', [range]]]),
@@ -26,7 +26,7 @@ for (let batch = Number(store.note('batch') ?? 0) + 1; ; batch++) {
       ['b', [...writes.filter(({ token }) => slotOfToken(token) !== slot), tagged]],
     ]),
     notes: new Map([['batch', Buffer.from(String(batch))]]),
-    // As if it were large: every engine then has redo.
+    // Pretends that the batch is large, so that every engine writes redo.
     pace: { writeCount: 100 * KEYS, dueShare: () => 1 },
   });
   process.stdout.write(`${batch}\n`);

@@ -109,7 +109,7 @@ export function scribble(
     });
   const leaves = numbers.filter((number) => {
     const bytes = readPage(head, number);
-    // Changed before, and not noticed yet.
+    // Skips pages with earlier damage that has not been detected yet.
     if (!isWholePage(head, tree, number, bytes)) return false;
     const page = new TreePage(bytes);
     return isChosen(page.key(0).readUIntBE(0, 6)) && isChosen(page.key(page.nodeCount - 1).readUIntBE(0, 6));

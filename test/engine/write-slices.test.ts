@@ -4,7 +4,7 @@ import { WriteSlices } from '../../src/engine/write-slices.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { ManualClock } from '../support/manual-env.js';
 
-/** Slices with a pace, and what became of the last pause. */
+/** Rate-limited write slices, and whether the last pause has ended. */
 class Fixture {
   readonly clock = new ManualClock();
   dueShare = 0;

@@ -89,7 +89,7 @@ describe('The lock of a data directory', () => {
     expect(await lockElsewhere(...CONTAINER)).toMatchObject({ said: 'DIRECTORY_IN_USE' });
     child.kill('SIGKILL');
     await once(child, 'exit');
-    // What was in the container ends a moment later.
+    // The processes in the container exit a moment later.
     let lock: ReturnType<typeof lockDirectory> | undefined;
     await until(() => {
       try {
@@ -140,7 +140,7 @@ describe('The lock of a data directory', () => {
   });
 
   it('is stale when its holder has ended, also while nobody has taken note of that', async () => {
-    // Becomes another program once it has a child: that one never asks how the child has ended.
+    // The shell starts a child and then execs a program that never reaps it.
     const parent = spawn('sh', ['-c', 'sleep 1000 & echo $!; exec sleep 1000'], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
@@ -194,7 +194,7 @@ describe('Without a lock of the kernel', () => {
     expect(() => lockDirectory(data)).toThrow(`in use by the process with id ${process.pid}`);
     lock.release();
     lockDirectory(data);
-    // The thread that had it is gone, and its process lives on.
+    // The thread that held the lock has exited, but its process is still running.
     freeLockOfDeadThread(data);
     lockDirectory(data).release();
     expect(readdirSync(data)).toEqual([]);

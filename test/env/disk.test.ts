@@ -113,7 +113,7 @@ describe('The real disk', () => {
   it('syncs no directory on Windows, which has no call for that', async () => {
     const platform = vi.spyOn(process, 'platform', 'get').mockReturnValue('win32');
     try {
-      // Nothing is opened, so nothing can refuse.
+      // Nothing is opened, so nothing can fail.
       disk.syncDirectory(`${directory}/missing`);
       let outcome: Error | undefined | 'pending' = 'pending';
       disk.replaceInBackground(`${directory}/map`, Buffer.from('new'), (error) => {

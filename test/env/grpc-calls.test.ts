@@ -51,7 +51,7 @@ afterEach(() => {
   server.forceShutdown();
 });
 
-/** Opens a call and sends as much of a message of `sizeBytes`. */
+/** Opens a call and sends the first `sentBytes` of a message of `sizeBytes`. */
 function send(sizeBytes: number, sentBytes: number): ClientHttp2Stream {
   const stream = session.request({
     ':method': 'POST',
@@ -77,7 +77,7 @@ async function statusOf(stream: ClientHttp2Stream): Promise<number> {
 
 test('messages that arrive in part are bounded all together', async () => {
   const first = send(700_000, 600_000);
-  // An answered call shows that what was sent before it has arrived.
+  // A completed call shows that the data sent before it has arrived.
   const small = send(10, 10);
   small.end();
   expect(await statusOf(small)).toBe(status.OK);
@@ -99,7 +99,7 @@ test('clients may send far ahead', async () => {
 test('when clients are sent away, calls that were taken are answered, and later ones are refused before they start', async () => {
   const taken = send(10, 5);
   expect(await statusOf(send(1, 1).end())).toBe(status.OK);
-  // This call is sent before the client can read that it is sent away.
+  // This call is sent before the client has read the GOAWAY.
   const late = send(1, 1).end();
   expect(calls.sendAway()).toBe(true);
   await expect(statusOf(late)).rejects.toThrow();

@@ -31,7 +31,7 @@ networkConformance('The gRPC network', () => ({
   dispose: async () => {},
 }));
 
-/** Starts a process that listens and answers each frame with the same frame; tells its address. */
+/** Starts a process that echoes each frame, and returns its address. */
 async function startEchoProcess(): Promise<{ address: string; kill: (signal: NodeJS.Signals) => void }> {
   const program = await buildProgram(new URL('./echo-process.ts', import.meta.url));
   // A port that no other process takes once this one is dead.
@@ -57,7 +57,7 @@ describe('The gRPC network between processes', () => {
     link.send(Buffer.from('alive?'));
     await until(() => events.frames.length === 1);
     peer.kill('SIGKILL');
-    // Far below the keepalive time: only the closed sockets can have told.
+    // The wait is far below the keepalive time, so only the closed sockets can have signalled the close.
     await until(() => events.closes.length === 1, 4_000);
     expect(['reset', 'closed', 'refused']).toContain(events.closes[0]);
     const again = new RecordedEvents();

@@ -44,7 +44,7 @@ async function startLibraryServer(): Promise<string> {
   return `127.0.0.1:${port}`;
 }
 
-/** A server that does with each connection what it is told. */
+/** Starts a server that passes each connection to `onConnection`. */
 async function startServer(onConnection: (socket: Socket) => void): Promise<string> {
   const sockets: Socket[] = [];
   const server = createServer((socket) => {

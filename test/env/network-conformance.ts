@@ -1,6 +1,6 @@
 /**
- * What every `Network` must do, as a suite that an implementation adopts in one line. It drives the network only
- * through its contract; how time passes is the harness's affair (`until` waits for real or runs virtual time).
+ * The conformance suite for `Network`, which an implementation runs with one call. It uses the network only through its contract;
+ * the harness decides how time passes (`until` waits in real time or advances virtual time).
  */
 import { describe, expect, it } from 'vitest';
 import type { Link, LinkCloseReason, LinkEvents, Listener, Network } from '../../src/env/env.js';
@@ -18,7 +18,7 @@ export interface NetworkHarness {
   dispose(): Promise<void>;
 }
 
-/** Records what a link tells its owner. */
+/** Records the events of a link. */
 export class RecordedEvents implements LinkEvents {
   opened = false;
   readonly frames: Buffer[] = [];
@@ -63,7 +63,7 @@ async function connect(harness: NetworkHarness): Promise<Pair> {
   return { listener, dialled, dialledEvents, accepted: links[0]!, acceptedEvents };
 }
 
-/** Bytes that tell which frame they are and where a piece would be missing. */
+/** Returns a byte pattern that identifies the frame and reveals a missing chunk. */
 function patternOf(number: number, sizeBytes: number): Buffer {
   const frame = Buffer.allocUnsafe(sizeBytes);
   for (let i = 0; i < sizeBytes; i++) frame[i] = (number * 31 + i * 7 + (i >>> 8)) & 0xff;

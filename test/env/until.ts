@@ -1,4 +1,4 @@
-/** Waits for a condition in real time, looking at every turn of the event loop, with a deadline. */
+/** Waits in real time, up to a deadline, for a condition that is checked in every event loop iteration. */
 import { performance } from 'node:perf_hooks';
 
 export async function until(condition: () => boolean, deadlineMs = 20_000): Promise<void> {

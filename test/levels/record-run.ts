@@ -29,7 +29,7 @@ const GENERIC = ['del', 'rename', 'copy', 'expire', 'dump', 'restore', 'quoin.ev
 const pick = generator(1);
 const test = createMachine();
 const steps: RecordedStep[] = [];
-/** The commands from which the present phase picks. */
+/** The commands from which the current phase picks. */
 let names: readonly string[] = [];
 const makers = createMakers(test, () => names);
 

@@ -3,7 +3,7 @@ import { LIMITS } from '../../src/base/limits.js';
 import { SyncChooser } from '../../src/log/sync-chooser.js';
 import { contents, entries, entry, LogHarness } from './log-harness.js';
 
-/** So large a payload is not copied into the batch. */
+/** A payload of this size is not copied into the batch. */
 const LARGE_BYTES = LIMITS.maxEntryBytes + 1;
 
 describe.each(['blocking', 'background'] as const)('A commit (%s)', (syncStrategy) => {
@@ -208,7 +208,7 @@ describe('A large batch', () => {
     const harness = new LogHarness();
     harness.log.append(1, [entry(1, 1)]);
     expect(harness.commit()).toBeUndefined();
-    // Room for the head of the batch, but not for the payload.
+    // There is free space for the batch's header, but not for the payload.
     harness.disk.capacityBytes = harness.disk.usedBytes() + 1000;
     harness.log.append(1, [entry(2, 1, Buffer.alloc(LARGE_BYTES, 65))]);
     expect(harness.commit()).toMatchObject({ code: 'DISK_FULL' });
@@ -291,7 +291,7 @@ describe('A large batch', () => {
   });
 });
 
-/** Runs syncs of constant cost; tells how many of the last `counted` blocked. */
+/** Runs syncs of constant cost and reports how many of the last `counted` blocked. */
 function blockingShare(blockingMs: number, backgroundMs: number, syncs: number, counted: number): number {
   const chooser = new SyncChooser('auto');
   let blocked = 0;

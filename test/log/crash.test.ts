@@ -1,6 +1,6 @@
 /**
- * Random work, random crashes: what a log tells after a crash is what it had called durable, or that and the one batch
- * that was being written, whole. A log that is synced later keeps what demanded a sync, and of the rest some first part.
+ * Random operations and random crashes: after a crash, a log holds what it had reported as durable, plus at most the whole batch
+ * that was being written. A log with deferred syncs keeps everything that required a sync, and a prefix of the rest.
  */
 import { describe, expect, it } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
@@ -22,7 +22,7 @@ class CrashRun {
   #model: Model = new Map();
   /** The model as of each batch that was written since the last crash; the first is what recovery found. */
   #written: Model[] = [new Map()];
-  /** Which of them was the last to be called durable. */
+  /** The index of the last batch that was reported as durable. */
   #acknowledged = 0;
   #recovering = false;
   readonly #syncsLater: boolean;
@@ -53,7 +53,7 @@ class CrashRun {
     return Buffer.alloc(size, this.#below(256));
   }
 
-  /** One change, to log and model alike. */
+  /** Applies one random change to both the log and the model. */
   #change(): void {
     const { log } = this.#harness;
     const number = GROUPS[this.#below(GROUPS.length)]!;
@@ -97,7 +97,7 @@ class CrashRun {
   #commit(): void {
     const ownBatch = this.#written.length;
     this.#harness.log.commit((error) => {
-      // A crash inside a write is the log's failure; what it was writing must not be called durable.
+      // A crash during a write fails the log, which must not report that write as durable.
       if (error === undefined) {
         // Its own batch, or the one before when there was nothing new to write.
         const answered = Math.min(ownBatch, this.#written.length - 1);
@@ -142,7 +142,7 @@ class CrashRun {
       .group(number)
       .entries(group.base + 1 + from, group.base + 1 + group.entries.length, maxBytes);
     const bytes = read.reduce((sum, one) => sum + one.payload.length, 0);
-    // Not each by an `expect` of its own: there are hundreds of thousands.
+    // One `expect` for each entry would be too slow: there are hundreds of thousands.
     const isRight = read.every(({ index, term, payload }, i) => {
       const expected = group.entries[from + i]!;
       return index === expected.index && term === expected.term && payload.equals(expected.payload);
@@ -244,7 +244,7 @@ function runMany(options: LogOptions): void {
     deleted += run.segmentsDeleted;
     torn += run.tornBatches;
   }
-  // The runs must have been where it hurts.
+  // Checks that the runs have reached the difficult cases.
   expect(crashes).toBe(SEEDS * CRASHES);
   expect(deleted).toBeGreaterThan(SEEDS / 2);
   expect(torn).toBeGreaterThan(SEEDS / 4);

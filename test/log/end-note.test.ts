@@ -1,4 +1,4 @@
-/** A log that ends before it did, or that is another one's, is refused; no crash makes a right one look so. */
+/** A log that is truncated or belongs to another node is rejected, and no crash makes a valid log look like one. */
 import { describe, expect, test } from 'vitest';
 import type { LogOptions } from '../../src/log/write-ahead-log.js';
 import { END_PATH, entry, LogHarness, REACH_PATH, segmentPath } from './log-harness.js';

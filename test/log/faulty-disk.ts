@@ -49,7 +49,7 @@ class FileData {
     this.#writtenSince.add(writtenSince);
     return () => {
       this.#writtenSince.delete(writtenSince);
-      // One that began later may have ended earlier; it covered this one.
+      // A later sync may have finished first, in which case it covered this one.
       if (sync < this.#newestSync) return;
       this.#newestSync = sync;
       this.durable = image;
@@ -84,9 +84,9 @@ export class FaultyDisk implements Disk {
   failSyncs = false;
   /** Writes that would make the disk hold more fail. */
   capacityBytes = Number.POSITIVE_INFINITY;
-  /** The log syncs later: it may go on writing. */
+  /** Allows writes during a sync, for logs with deferred syncs. */
   mayWriteDuringSync = false;
-  /** Told of every write before it happens; of one in the background with its first part. */
+  /** Called before every write; for a background write, with its first part. */
   onWrite: (path: string, position: number, bytes: Uint8Array) => void = () => {};
   syncs = 0;
   writes = 0;
@@ -110,7 +110,7 @@ export class FaultyDisk implements Disk {
     this.#restart(after);
   }
 
-  /** The process dies; the system, and so all that was written, lives on. */
+  /** Simulates the death of the process. The operating system keeps running, so all writes survive. */
   kill(): void {
     this.#restart(this.#files);
   }

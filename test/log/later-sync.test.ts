@@ -1,4 +1,4 @@
-/** Logs that answer commits before they sync them: what the death of the process, and what a power failure may take. */
+/** Logs that acknowledge commits before syncing them: what a process crash and a power failure may lose. */
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import type { LogOptions } from '../../src/log/write-ahead-log.js';
@@ -24,7 +24,7 @@ function logOf(sync: LogOptions['sync'], options: LogOptions = {}): LogHarness {
   return new LogHarness({ endPath: END_PATH, ...(sync === undefined ? {} : { sync }), ...options });
 }
 
-/** The power fails, and of what was not synced the platter has what `hasReached` says. */
+/** Simulates a power failure. */
 function losePower(harness: LogHarness): void {
   harness.disk.crash(() => 0);
 }
@@ -138,7 +138,7 @@ describe('a tail that a power failure has torn out of order', () => {
       harness.disk.kill();
       const log = harness.reopen({ ...harness.options, sync: now });
       expect(log.group(1).lastIndex()).toBe(2);
-      // Nothing of the old tail is left to be taken for something new.
+      // Nothing of the old tail is left that could be mistaken for a new batch.
       log.append(1, [entry(3, 2, 'new')]);
       expect(harness.commit()).toBeUndefined();
       expect(harness.restart().group(1).lastIndex()).toBe(3);

@@ -8,7 +8,7 @@ import { ManualClock } from './manual-clock.js';
 
 export const DIRECTORY = '/data/log';
 export const REACH_PATH = '/data/log.json';
-/** Kept where a test asks for it: without it the end of a log may be cut at will. */
+/** Used only by tests that ask for it: without this file, the end of a log can be truncated undetected. */
 export const END_PATH = '/data/log.end';
 
 export class LogHarness {
@@ -35,7 +35,7 @@ export class LogHarness {
     return this.reopen();
   }
 
-  /** Commits and runs until the outcome is told. */
+  /** Commits and runs until the callback reports the outcome. */
   commit(): Error | undefined {
     const outcomes: (Error | undefined)[] = [];
     this.log.commit((error) => outcomes.push(error));

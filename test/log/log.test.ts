@@ -296,7 +296,7 @@ describe('Segments', () => {
     log.append(1, [entry(3, 2, 'of term 2')]);
     harness.settle();
     harness.commit();
-    // Nothing is kept in memory: each of these lets go of what came before it.
+    // Each of these commits evicts the earlier entries from memory.
     for (const index of [1, 2]) {
       log.append(3, [entry(index, 1, '')]);
       harness.commit();

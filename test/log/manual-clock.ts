@@ -1,4 +1,4 @@
-/** A clock that stands still until told, and runs deferred callbacks and timers when told. */
+/** A manual clock: time advances, and deferred callbacks and timers run, only when the test requests it. */
 import type { Clock, Timer } from '../../src/env/env.js';
 
 export class ManualClock implements Clock {
@@ -34,13 +34,13 @@ export class ManualClock implements Clock {
   get deferred(): number {
     return this.#deferred.length;
   }
-  /** Runs one turn's deferred callbacks. */
+  /** Runs the deferred callbacks of one event loop iteration. */
   turn(): void {
     const batch = this.#deferred;
     this.#deferred = [];
     for (const callback of batch) callback();
   }
-  /** Runs turns until nothing is deferred. */
+  /** Runs iterations until nothing is deferred. */
   run(): void {
     while (this.#deferred.length > 0) this.turn();
   }

@@ -1,4 +1,4 @@
-/** What a log must hold, said simply: the model against which the property tests compare. */
+/** A simple model of a log's contents, against which the property tests compare. */
 import { crc32 } from 'node:zlib';
 import type { WriteAheadLog } from '../../src/log/types.js';
 import type { HardState, LogEntry } from '../../src/protocol/log-core.js';

@@ -1,4 +1,4 @@
-/** What recovery makes of a log that a crash has torn, that has rotted, or that is none. */
+/** Recovery of logs that are torn by a crash, corrupted, or not logs at all. */
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { checksum, encodeSegmentHeader } from '../../src/log/format.js';
@@ -8,7 +8,7 @@ import { contents, DIRECTORY, entry, LogHarness, REACH_PATH, segmentPath } from 
 const HEADER_BYTES = 40;
 const ONE = segmentPath(1);
 
-/** Commits one batch for each payload and tells where each batch begins, and where the last ends. */
+/** Commits one batch for each payload, and returns the start of each batch and the end of the last. */
 function logOf(
   payloads: readonly string[],
   options: LogOptions = {},
@@ -32,7 +32,7 @@ function entriesOf(harness: LogHarness): string[] {
   return (contents(harness.log, 1) as { entries: string[] }).entries;
 }
 
-/** Expects opening to fail with LOG_DAMAGED at a place, and to leave the disk as it is. */
+/** Expects opening to fail with LOG_DAMAGED at the given location, and to leave the disk unchanged. */
 function expectDamage(harness: LogHarness, place: string | RegExp): void {
   const before = harness.disk.snapshot();
   expect(() => harness.restart()).toThrow(
@@ -133,7 +133,7 @@ describe('A torn tail', () => {
     const { syncs } = harness.disk;
     harness.restart();
     expect(entriesOf(harness)).toEqual(['1/1/whole']);
-    // It is made durable before anyone is told of it.
+    // The batch is made durable before recovery exposes it.
     expect(harness.disk.syncs).toBeGreaterThan(syncs);
     harness.disk.crash(() => 0);
     harness.reopen();

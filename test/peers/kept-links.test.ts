@@ -67,7 +67,7 @@ function heard({ sent }: ManualLink): string[] {
   });
 }
 
-/** Lets time pass as a node does. */
+/** Advances the clock and ticks the hub, as a node does. */
 function pass(ms: number): void {
   for (let leftMs = ms; leftMs > 0; leftMs -= 500) {
     env.clock.advance(500);

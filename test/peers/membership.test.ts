@@ -16,7 +16,7 @@ const LOAD: LoadDigest = {
   epoch: 9,
 };
 
-/** Nodes whose links are a test's to open and to cut. Messages arrive with the next tick. */
+/** Nodes whose links the test opens and cuts. Messages arrive with the next tick. */
 class FakeCluster {
   readonly clock = new ManualClock();
   readonly nodes = new Map<string, FakeNode>();
@@ -108,7 +108,7 @@ class FakeNode {
     this.membership.setMembers(ids.map((id) => ({ id })));
   }
 
-  /** As the hub does it: who sent it is noted first, and a new boot number is proof that the former process is gone. */
+  /** Delivers messages as the hub does: the sender is recorded first, and a new boot number proves that its former process is gone. */
   deliver(): void {
     for (const { from, boot, body } of this.#inbox.splice(0)) {
       if (!this.up) continue;

@@ -40,7 +40,7 @@ function messagesOf(frame: Buffer): { kind: MessageKind; group: number; body: Bu
   return messages;
 }
 
-/** What a receiver makes of frames. */
+/** Decodes frames as a receiver does. */
 function receive(frames: readonly Buffer[]): Received[] {
   const assembler = new PieceAssembler();
   const received: Received[] = [];
@@ -155,7 +155,7 @@ describe('an outbox', () => {
     outbox.sendLarge(MESSAGE.forwardReplies, 1, [text('a', LARGE * 10)], false);
     outbox.sendLarge(MESSAGE.raft, 1, [text('b', LARGE)]);
     outbox.flush();
-    // Four pieces each.
+    // Each message has four chunks.
     expect(receive(link.sent.slice(0, 8))).toEqual([
       { kind: MESSAGE.raft, group: 1, body: 'b'.repeat(LARGE) },
     ]);
@@ -312,7 +312,7 @@ describe('putting pieces together', () => {
   });
 
   test('reserves no more than a queue may hold, whatever was begun and never ended', () => {
-    // The last piece of the first message is lost.
+    // The last chunk of the first message is lost.
     const frames = piecesOf(['a', 'b', 'c', 'd']).filter((_, position) => position !== 2);
     const restore = changeLimits({ maxPeerQueueBytes: LARGE });
     try {

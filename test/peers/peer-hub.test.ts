@@ -26,7 +26,7 @@ function hello(id: string, changes: Partial<Hello> = {}): Hello {
   return helloOf(id, { join: ['n1:9001', 'n2:9001'], settings: 'replicas 3', ...changes });
 }
 
-/** The hub of node n1 among n1, n2 and n3, and what it has told. */
+/** The hub of node n1 among n1, n2 and n3, with the events that it has reported. */
 class Fixture {
   readonly env: ManualEnv = manualEnv();
   readonly told: string[] = [];
@@ -289,7 +289,7 @@ describe('introductions', () => {
   test('bring a map only to whoever has another one, or none', async () => {
     const [sender, receiver] = [new Fixture(), new Fixture()];
     await receiver.hub.listen('n1:9001');
-    /** Lets both talk until neither has anything to say; returns how many hellos that took, and how many of them had a map. */
+    /** Exchanges hellos until both sides are done; returns the number of hellos, and how many of them carried a map. */
     const introduce = (sendersMap: string, receiversMap: string): [hellos: number, maps: number] => {
       [sender.map, receiver.map] = [sendersMap, receiversMap];
       for (const { hellos } of [sender, receiver]) hellos.length = 0;

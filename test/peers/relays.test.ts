@@ -25,7 +25,7 @@ class World {
   readonly hubs: readonly PeerHub[];
   /** `sender receiver length` of each message. */
   readonly received: string[] = [];
-  /** What the first node has told of its way to the last. */
+  /** The route changes to the last node that the first node has reported. */
   readonly detours: (string | undefined)[] = [];
 
   constructor() {
@@ -87,7 +87,7 @@ class World {
     this.pass(NOTICED_WITHIN_MS);
   }
 
-  /** Sends from each of the first and the last to the other; returns what has come. */
+  /** Sends a message each way between the first and the last node; returns those that arrived. */
   exchange(sizeBytes = 5): string[] {
     this.received.length = 0;
     this.hubs[0]!.sendMessage('n3', MESSAGE.raft, 1, Buffer.alloc(sizeBytes));
@@ -149,7 +149,7 @@ test('a process that has ended is reached by nobody', () => {
   }
 });
 
-/** What n1 knows of its links to n2 and n3. `rerouted`: through whom it reaches n2, each time that this has changed. */
+/** n1's view of its links to n2 and n3. `rerouted` records the relay to n2 after each change. */
 class Sights {
   nowMs = 0;
   readonly rerouted: (string | undefined)[] = [];
@@ -177,7 +177,7 @@ class Sights {
     this.outbox = outboxes[0]!;
   }
 
-  /** A peer says that it reaches these both ways. */
+  /** A peer reports that it has two-way links to these nodes. */
   say(from: string, ...reached: readonly string[]): void {
     const word = new ByteWriter();
     word.varint(reached.length);
@@ -235,7 +235,7 @@ test('a node that has stood still reads what the others said meanwhile before it
   for (let pauses = 0; pauses < 5; pauses++) {
     sights.pass(300, hearAll);
     sights.nowMs += 4000;
-    // The other peer's word is the first that it reads.
+    // The other peer's report is the first one that n1 reads.
     sights.say('n3', 'n1', 'n2');
     sights.relays.tick(sights.nowMs);
   }

@@ -95,11 +95,11 @@ describe('leveling', () => {
   });
 });
 
-/** Some slots are used much, most little, as in life: shares fall with the rank. */
+/** A realistic skewed load: a slot's share falls with its rank. */
 const anyLoad = fc.record({
   seed: fc.integer({ min: 1, max: 1_000_000 }),
   count: fc.integer({ min: 2, max: 12 }),
-  /** 0: all alike. */
+  /** With 0, all used slots have the same load. */
   skew: fc.constantFrom(0, 0.4, 0.7, 0.9),
   used: fc.constantFrom(200, 2000, SLOT_COUNT),
 });
@@ -107,7 +107,7 @@ const anyLoad = fc.record({
 function drawn({ seed, skew, used }: { seed: number; skew: number; used: number }): Float64Array {
   const random = new SeededRandom(String(seed));
   const amounts = new Float64Array(SLOT_COUNT);
-  // They lie close together now and then, so that some groups have much more.
+  // The used slots are sometimes close together, so that some groups have much more load.
   const within = SLOT_COUNT / (1 + Math.floor(random.float() * 4));
   for (let rank = 1; rank <= used; rank++) amounts[Math.floor(random.float() * within)]! += 1 / rank ** skew;
   return amounts;

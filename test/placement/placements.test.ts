@@ -1,4 +1,4 @@
-/** What every placement keeps, whichever it is. */
+/** Invariants that hold for every placement strategy. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';

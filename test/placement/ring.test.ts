@@ -7,7 +7,7 @@ import type { PlacedNode } from '../../src/placement/placement.js';
 import { DEFAULT_VIRTUAL_NODES, ring } from '../../src/placement/ring.js';
 import { anyHistory, comparable, follow, movedSlots, nodesOf, slotCounts } from './support.js';
 
-/** `n01` and its like with what the test is about. */
+/** Returns the nodes `n01`, `n02`, ... with the given overrides. */
 function nodesWith(count: number, changes: Readonly<Record<string, Partial<PlacedNode>>>): PlacedNode[] {
   return nodesOf(count).map((node) => ({ ...node, ...changes[node.id] }));
 }

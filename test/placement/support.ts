@@ -1,4 +1,4 @@
-/** Nodes for placements, and what a placement has made of them. */
+/** Helpers that create nodes for placements and inspect the results. */
 import fc from 'fast-check';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import type { Placed, PlacedNode, Placement } from '../../src/placement/placement.js';
@@ -11,7 +11,7 @@ export function nodesOf(zones: readonly string[] | number): PlacedNode[] {
 
 const idOf = (number: number): string => `n${String(number).padStart(2, '0')}`;
 
-/** What `expect` compares quickly: it takes a tenth of a second for two lists of 16384 slots. */
+/** Returns a form that `expect` compares quickly: two lists of 16384 slots take it a tenth of a second. */
 export function comparable({ slotOwners, ...rest }: Placed): object {
   return { ...rest, slotOwners: Buffer.from(Uint16Array.from(slotOwners).buffer).toString('hex') };
 }

@@ -38,7 +38,7 @@ test('a node that returns at other ports is found by the others and by clients, 
         );
       });
       await fleet.untilReady();
-      // From now on every majority has the node that moved.
+      // From now on every majority includes the node that moved.
       await fleet.kill('n1');
       for (const id of ['n2', 'n3']) for (const key of ['a', 'b', 'c']) await serves(fleet, id, key);
       for (let number = 0; number < 20; number++)
@@ -52,11 +52,11 @@ test('a node that returns at other ports is found by the others and by clients, 
 });
 
 test('copies of all nodes, started beside them, end with the reason and disturb nobody', async () => {
-  // An election is then a disturbance, and not a machine that has much else to do.
+  // With this timeout an election indicates a disturbance, not merely a busy machine.
   await withFleet({ cluster: { electionTimeout: '3s' } }, async (fleet) => {
     const ids = fleet.nodes.map(({ id }) => id);
     await serves(fleet, 'n1', 'a');
-    // As a snapshot of all disks at one moment.
+    // Pausing all nodes gives a snapshot of all disks at one moment.
     for (const id of ids) fleet.process(id).signal('SIGSTOP');
     const copy = await fleet.elsewhere().finally(() => {
       for (const id of ids) fleet.process(id).signal('SIGCONT');
@@ -104,7 +104,7 @@ test('copies of all nodes, started beside them, end with the reason and disturb 
     }
     expect(failures).toEqual([]);
     expect(await state()).toEqual(before);
-    // The originals say it as well.
+    // The original nodes report it too.
     expect(fleet.output()).toContain('a second process has the id and the data of this node');
   });
 });

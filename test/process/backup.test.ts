@@ -147,7 +147,7 @@ test('an archive is restored as of the moment that was asked for, or not at all'
   const { whole } = JSON.parse(line.toString()) as { whole: string };
   await quoin(source, 'bucket', 'update', 'default', '--ttl', '30d');
   const latest = () => findMoment(archive, { atMs: undefined, takesNearest: false }, new MemoryIo());
-  // A change of leaders starts a new file, which has the policy in its head instead of among its changes.
+  // A change of leaders starts a new file, which has the policy in its metadata instead of among its changes.
   const updatedAtMs = Date.now();
   await waitFor('a moment after the update', 300_000, async () =>
     (await latest()).atMs > updatedAtMs + 1000 ? true : undefined,

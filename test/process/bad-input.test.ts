@@ -17,7 +17,7 @@ const MAX_GROWTH_BYTES = 350 * MEGABYTE;
 const ANSWER_TIMEOUT_MS = 30_000;
 
 let fleet: Fleet;
-/** Serves its client throughout; every test's end checks that it was never let down. */
+/** A well-behaved client that runs throughout; after every test we check that none of its requests failed. */
 let witness: Promise<number>;
 let witnessing = true;
 let served = 0;
@@ -57,7 +57,7 @@ beforeEach(() => {
   residentBefore = residentBytes('n1');
   witnessing = true;
   witness = serveWitness();
-  // Looked at when the test has ended.
+  // The result is checked after the test.
   witness.catch(() => {});
 });
 
@@ -79,7 +79,7 @@ function open(address: string): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connect(portOf(address), '127.0.0.1', () => resolve(socket));
     socket.once('error', reject);
-    // Being hung up on is what most of these ask for.
+    // Most of these inputs make the node close the connection.
     socket.on('error', () => {});
   });
 }
@@ -98,7 +98,7 @@ async function pour(socket: Socket, total: number, chunk: Buffer): Promise<void>
       await Promise.race([gone, new Promise<void>((resolve) => socket.once('drain', () => resolve()))]);
 }
 
-/** What comes until the other side closes; rejects when it does not. */
+/** Reads until the other side closes; rejects if it does not. */
 async function readToEnd(socket: Socket): Promise<string> {
   const chunks: Buffer[] = [];
   socket.on('data', (chunk: Buffer) => chunks.push(chunk));
@@ -196,7 +196,7 @@ describe('the Redis door', () => {
     socket.pause();
     const asks = Buffer.from('*2\r\n$3\r\nGET\r\n$5\r\nlarge\r\n'.repeat(1000));
     socket.write(asks);
-    // The node has taken up what it will take up once a later command of another client passes.
+    // Once a later command of another client completes, the node has read all the input that it will accept.
     expect(await writer.command('STRLEN', 'large')).toBe(MAX_VALUE_BYTES);
     expect(residentBytes('n1') - residentBefore).toBeLessThan(MAX_GROWTH_BYTES);
     socket.destroy();

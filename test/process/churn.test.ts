@@ -22,13 +22,13 @@ import { VersionHistory } from '../support/version-history.js';
 
 const AWAY_MS = Number(process.env.QUOIN_AWAY_SECONDS ?? 1) * 1000;
 const SEED = process.env.QUOIN_SEED ?? '1';
-/** Least number of writes that the node must have missed, whatever the machine does. */
+/** The minimum number of writes that the node must miss, regardless of the machine's speed. */
 const MISSED_WRITES = effort(700);
 const ALL = ['n1', 'n2', 'n3'];
 const OTHERS = ['n1', 'n2'];
 const TIMEOUT_MS = 600_000 + 4 * AWAY_MS;
 
-/** Every node, asked for its own copies, answers with what was promised, and all with the same. */
+/** Checks that all nodes' local copies are equal and reflect the acknowledged writes. */
 async function expectEqualValues(load: EventualLoad): Promise<void> {
   const held = await Promise.all(ALL.map((id) => load.readAll(id, 1)));
   for (const counts of held) expect(load.broken(counts)).toEqual([]);
@@ -44,7 +44,7 @@ async function loseNode(fleet: Fleet, load: EventualLoad): Promise<void> {
   await load.atFullSpeed(untilElapsed('n3 to have been away', killedAtMs, AWAY_MS));
 }
 
-/** Without clients: until all copies are equal, and are what was promised. */
+/** Stops the load, waits until all copies are equal, and checks that they reflect the acknowledged writes. */
 async function expectConverged(fleet: Fleet, load: EventualLoad): Promise<void> {
   await load.stop();
   await untilConverged(fleet);
@@ -162,7 +162,7 @@ describe('nodes that die, with w = 2 and all means of repair', { timeout: TIMEOU
     await untilConverged(fleet);
     await untilFilled(fleet, 'n3');
     await expectEqualValues(load);
-    // And it counts again, with another one away.
+    // n3 counts towards quorums again, even with another node down.
     for (const id of OTHERS.slice(0, effort(1))) {
       await fleet.kill(id);
       const counts = await load.readAll('n3', 2);

@@ -1,4 +1,4 @@
-/** Real nodes whose wall clocks are set back by a minute while they run: keys live as long as they were given, and writes go on. */
+/** Real nodes whose wall clocks are set back by a minute while they run: keys keep their TTLs, and writes continue. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -27,7 +27,7 @@ describe.each(['an embedded cluster', 'a client'])('through %s', (way) => {
     bucket = way === 'a client' ? client.bucket() : cluster.bucket();
   });
 
-  /** Resolves when a call has found nothing: it has had as long as a short wait that began later. */
+  /** Resolves once an earlier call must be blocked, because a short wait that began after it has timed out. */
   async function untilWaiting(): Promise<void> {
     expect(await bucket.list('empty').shift({ waitMs: 50 })).toBeUndefined();
   }

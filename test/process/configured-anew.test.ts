@@ -27,7 +27,7 @@ test('gets the replicas that all its nodes are configured with, and loses nothin
     await waitFor('the groups to grow', PATIENCE_MS, async () =>
       (await sizes()).every((size) => size === 3) ? true : undefined,
     );
-    // While its data is being copied, perhaps.
+    // The restart may happen while the node's data is being copied.
     await restart('n2');
     await load.untilWritesFlow();
     await load.stop();

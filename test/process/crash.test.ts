@@ -32,13 +32,13 @@ async function killAndStart({ fleet, load }: Scene, victims: readonly string[]):
   for (const id of victims) fleet.startNode(id);
 }
 
-/** They take turns. */
+/** The kill scenarios, which are used in rotation. */
 const DEATHS: readonly Death[] = [
   (scene) => killAndStart(scene, [scene.leader]),
   (scene) => killAndStart(scene, [scene.random.pick(scene.others)]),
   (scene) => killAndStart(scene, [scene.leader, scene.random.pick(scene.others)]),
   (scene) => killAndStart(scene, [scene.leader, ...scene.others]),
-  // A leader that is left alone acknowledges nothing that the others do not have: they decide without it what was and what was not.
+  // An isolated leader must acknowledge nothing that the others lack, since they then decide without it which writes happened.
   async ({ fleet, load, leader, others }) => {
     await fleet.kill(...others);
     await load.untilAsked(3);
@@ -51,7 +51,7 @@ const DEATHS: readonly Death[] = [
   },
 ];
 
-/** A fleet under load; both end with the test, and tell what they did when it fails. */
+/** Starts a fleet under load. Both stop with the test, and print their output if it fails. */
 async function startLoaded(options: FleetOptions): Promise<{ fleet: Fleet; load: RecordedLoad }> {
   const fleet = await Fleet.start(options);
   onTestFinished(() => fleet.stop());
@@ -82,7 +82,7 @@ test(
       const leader = await fleet.leaderOf(group, random.pick(fleet.nodes).id);
       const others = fleet.nodes.map(({ id }) => id).filter((id) => id !== leader);
       await DEATHS[kills % DEATHS.length]!({ fleet, load, random, leader, others });
-      // Not always until all is well: the next death may meet nodes that are still catching up.
+      // Does not always wait for full recovery, so that the next kill may hit nodes that are still catching up.
       if (random.chance(0.5)) await fleet.untilReady();
       await load.untilWritesFlow();
     }

@@ -24,10 +24,10 @@ const BUCKETS = [
 ];
 /** All nodes may have to start again, one after the other. */
 const PATIENCE_MS = 3 * ONE_START_MS;
-/** Of each bucket. */
+/** The number of keys in each bucket. */
 const KEYS = 36;
 const CLIENTS = 8;
-/** In each table of each node, at a time. */
+/** The bytes damaged at a time in each table of each node. */
 const BYTES_EACH = Math.max(12, Math.ceil(DAMAGES / 250));
 /** Files that a node rebuilds without a mirror. */
 const SMALL_FILES = ['node.json', 'log.json', 'log.end', 'cluster.json'];
@@ -36,7 +36,7 @@ interface Key {
   readonly bucket: string;
   readonly name: string;
   value: string;
-  /** Being written; and attempts that got no answer, which may still take place. */
+  /** Values being written, and those of attempts without a response, which may still take effect. */
   readonly doubtful: Set<string>;
 }
 
@@ -148,7 +148,7 @@ test(
         const process = fleet.startNode(id);
         restartAfterCrash(id, process);
       };
-      // As a manager of services does. LMDB may end the process when it meets a damaged page.
+      // Restarts the node as a service manager does. LMDB may end the process when it reads a damaged page.
       const restartAfterCrash = (id: string, process: QuoinProcess): void => {
         void process.exited.then(({ code, signal }) => {
           if (code === 0 || signal === 'SIGKILL') return;

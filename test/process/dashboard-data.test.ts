@@ -56,7 +56,7 @@ async function createBucket(name: string, keys = 'spread'): Promise<number> {
 async function finish(name: string): Promise<void> {
   const form = page.getByRole('form', { name: 'Element' });
   await button(name, form).click();
-  if (name.startsWith('Delete')) await button('Delete for good', form).click();
+  if (name.startsWith('Delete')) await button('Delete permanently', form).click();
   await editor()
     .getByText(name.startsWith('Delete') ? 'Deleted.' : 'Saved.')
     .waitFor();
@@ -170,7 +170,7 @@ test('a hash is created, edited without changing its other bytes, and deleted', 
   await button('Set').click();
   await editor().getByText('expires in').waitFor();
   await button('Delete key').click();
-  await button('Delete for good').click();
+  await button('Delete permanently').click();
   await editor().getByText('There is no such key').waitFor();
   expect(await read('EXISTS', HTML)).toBe('0');
 });

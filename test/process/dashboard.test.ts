@@ -66,9 +66,9 @@ test('a key is found, written and deleted, and its text stays text', async () =>
   await page.getByText('expires in').waitFor();
   expect(await command(['get', key])).toBe('new\nvalue\n');
   await page.getByRole('button', { name: 'Delete' }).click();
-  await page.getByRole('button', { name: 'Delete for good' }).click();
+  await page.getByRole('button', { name: 'Delete permanently' }).click();
   await page.getByText('Deleted.').waitFor();
-  await page.getByText('No key begins like that.').waitFor();
+  await page.getByText('No key has this prefix.').waitFor();
 });
 
 test('another write in between is not lost', async () => {

@@ -8,8 +8,8 @@ import { DocumentedCluster } from '../support/documented-cluster.js';
 import { PATIENCE_MS } from '../support/fleet.js';
 
 /**
- * The cluster of these tests has no log nodes, and keeps its power, its room and its files; the page on operating shows how nodes come and go, and
- * buckets of other replications answer as any other does.
+ * Sections without examples. The test cluster has no log nodes and never loses power, disk space or files; the page on operating
+ * shows how nodes join and leave; and buckets with other replications reply like any other.
  */
 const WITHOUT_EXAMPLE = [
   'Begin a cluster',

@@ -1,4 +1,4 @@
-/** How embedded nodes live: beside an application that dies, through stops and new starts, alone and in clusters that shrink. */
+/** The lifecycle of embedded nodes: an application that dies, stops and restarts, single nodes, and clusters that shrink. */
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:https';
@@ -261,7 +261,7 @@ describe('a node of its own', () => {
       import { Worker } from 'node:worker_threads';
       import { startNode } from 'quoin';
       const options = JSON.parse(process.env.OPTIONS);
-      // The thread is nobody's business but the node's; this catches it as it starts.
+      // The node does not expose its thread, so this captures it as it starts.
       const threads = [];
       const on = Worker.prototype.on;
       Worker.prototype.on = function (...args) {
@@ -356,7 +356,7 @@ describe('instances of a service', () => {
     expect(existsSync(other.dataDir)).toBe(false);
     await expect.poll(() => ask('GET', '/v1/nodes')).not.toContain(other.id);
 
-    // A removal, as after a long pause, costs the application none of its handles.
+    // A removal, as after a long pause, does not invalidate any of the application's handles.
     const changes = one.bucket().watch({ prefix: 'late' });
     await changes.begun;
     const identity = (): string => readFileSync(join(one.dataDir, 'node.json'), 'utf8');

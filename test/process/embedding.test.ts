@@ -1,4 +1,4 @@
-/** The embedding API as the documentation shows it, and in use on one cluster by every way: node handles, cluster handle, client. */
+/** The embedding API as the documentation shows it, used on one cluster through node handles, the cluster handle and the client. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, connect as connectSocket, createServer, type Server, type Socket } from 'node:net';
@@ -94,7 +94,7 @@ describe('a cluster in this process', () => {
   });
   afterAll(() => cluster.stop());
 
-  /** The same bucket by each of its ways: every node's handle, and the client. */
+  /** Returns handles of the same bucket from every node, the cluster and the client. */
   function ways(name = 'default') {
     const client = connect({ nodes: https() });
     closers.push(() => client.close());
@@ -264,7 +264,7 @@ describe('a cluster in this process', () => {
   });
 
   test('carries out once what the client sent twice because the answer was lost', async () => {
-    // A way to a node that swallows the answer to every other connection's first request.
+    // A proxy that drops the response to the first request of every other connection.
     let connections = 0;
     let swallowed = 0;
     const sockets = new Set<Socket>();
@@ -295,7 +295,7 @@ describe('a cluster in this process', () => {
     const client = connect({ nodes: [url], maxInflight: 8 });
     closers.push(() => client.close());
     const bucket = client.bucket();
-    // When it is done twice, the second one finds the key and reports that another client was faster.
+    // If the write were executed twice, the second run would find the key and report a conflict.
     const keys = Array.from({ length: 40 }, (_, index) => `once:${index}`);
     const versions = await Promise.all(keys.map((key) => bucket.compareAndSet(key, 'absent', 'x')));
     expect(versions.filter((version) => version === undefined)).toEqual([]);

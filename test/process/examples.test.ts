@@ -11,7 +11,7 @@ import { effort } from '../support/effort.js';
 import { type ClusterNode, portOf, QuoinCluster, waitFor } from '../support/local-cluster.js';
 
 let cluster: QuoinCluster;
-/** By a test before. */
+/** The node that an earlier test has killed. */
 let killed: ClusterNode | undefined;
 beforeAll(async () => {
   cluster = await QuoinCluster.start();
@@ -154,7 +154,7 @@ describe.each([
     expect(after.visits).toBeGreaterThan(1);
     expect([...statuses].filter((status) => status !== 200 && status !== 503)).toEqual([]);
 
-    // The client has asked for the slots again, so a new login works with a node less.
+    // The client has refreshed its slot map, so a new login works with one node fewer.
     const second = await login('alan');
     expect((await ask('/me', second.cookie)).status).toBe(200);
   });

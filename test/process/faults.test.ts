@@ -1,6 +1,6 @@
 /**
- * Promises kept on a bad network: nodes reach each other, and clients reach them, through proxies alone, whose faults change under load.
- * The history of the clients is checked for linearizability.
+ * Guarantees on a bad network: all traffic between nodes and from clients goes through proxies whose faults change under load.
+ * The clients' history is checked for linearizability.
  */
 import { onTestFinished, test } from 'vitest';
 import { splitAddress } from '../../src/base/address.js';

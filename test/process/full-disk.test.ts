@@ -1,4 +1,4 @@
-/** A node whose disk is full leaves writes to the others and serves on; it has everything again once there is room. */
+/** A node whose disk is full leaves writes to the others and keeps serving; it catches up once there is free space. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -19,7 +19,7 @@ async function diskState(fleet: Fleet): Promise<string> {
   return ((await answer.json()) as { readonly disk: { readonly state: string } }).disk.state;
 }
 
-/** Writes large values through a node with room until the victim's disk is full. */
+/** Writes large values through a node with free space until the victim's disk is full. */
 async function fillUp(fleet: Fleet): Promise<void> {
   const client = await connectRealClient('ioredis', portOf(fleet.node('n1').resp));
   let written = 0;
@@ -118,7 +118,7 @@ test('a node that cannot write the files of a start waits for room', async () =>
     // A file that may not grow is a full disk too.
     const process = fleet.startNode('n1', { wrapper: ['prlimit', '--fsize=0:unlimited'] });
     await waitFor('the node to say why it waits', PATIENCE_MS, () =>
-      process.stderr.includes('the node starts as soon as there is room') ? true : undefined,
+      process.stderr.includes('the node starts as soon as there is free space') ? true : undefined,
     );
     await letFilesGrow(process.pid);
     await fleet.untilReady();

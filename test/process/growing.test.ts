@@ -22,7 +22,7 @@ interface Store {
 }
 
 const WRITERS = 2;
-/** Between the requests of a writer: up to four nodes share the processors with it. */
+/** The pause between a writer's requests, since up to four nodes share the processors with it. */
 const PAUSE_MS = 5;
 
 let directory: string;

@@ -10,7 +10,7 @@ import { QuoinCluster, waitFor } from '../support/local-cluster.js';
 import { RespSocket } from '../support/resp-socket.js';
 
 const PATIENCE_MS = 240_000;
-/** Debian's own, which has the packages; another one may come first in the path. */
+/** Debian's Python, which has the packages; another one may come first in the path. */
 const PYTHON = '/usr/bin/python3';
 
 let cluster: QuoinCluster;
@@ -66,7 +66,7 @@ test('a session writes each entry once, though a leader and its own node die', a
     (await fetch(`http://${cluster.node('n2').http}/v1/kv/default/${key}`)).status === 200;
   try {
     await waitFor('the session writes', PATIENCE_MS, async () => (await isWritten('once:1000')) || undefined);
-    // In the middle, for certain.
+    // Pausing the program ensures that the kill happens in the middle of its writes.
     process.kill(program.pid, 'SIGSTOP');
     expect(program.output()).not.toContain('done');
     cluster.signal('n1', 'SIGKILL');

@@ -1,4 +1,4 @@
-/** A node whose disk finishes no sync is alive and hears all others: another one must lead in its place until the disk works again. */
+/** A node whose syncs hang is still alive and connected, so another node must take over leadership until the disk works again. */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -70,7 +70,7 @@ test('while the disk of a leader hangs, every node takes reads and writes of its
       await write(client, `during ${index}`);
       expect(String(await client.call('GET', KEY))).toBe(`during ${index}`);
     }
-    // It still hangs: what was acknowledged stands on the other two.
+    // The disk still hangs, so the acknowledged writes are on the other two nodes.
     for (const { id } of fleet.nodes) expect(await fleet.leaderOf(group, id)).not.toBe(hung);
     rmSync(holdFileOf(fleet, hung));
     for (const client of clients) await write(client, 'after');

@@ -1,6 +1,6 @@
 /**
- * Five machines on a network of their own, under load: it falls apart, a machine gets another address, and machines go. Addresses,
- * cables and connections are real, as in production; on loopback they are not.
+ * Five machines on their own network, under load: the network is partitioned, a machine changes its address, and machines go
+ * down. Addresses, cables and connections are real, as in production, which they are not on loopback.
  */
 import { type ChildProcessByStdio, execFile, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ import { Hosts } from '../support/hosts.js';
 const NODES = [0, 1, 2, 3, 4];
 /** Where the application runs. */
 const APPLICATION = NODES.length;
-/** Longer than an election on a busy machine, and shorter than an application's patience. */
+/** Longer than an election on a busy machine, and shorter than an application's timeout. */
 const LONGEST_WAIT_MS = 10_000;
 
 let directory: string;
@@ -53,7 +53,7 @@ function startNode(host: number, address = hosts.addresses[host]!): void {
   nodes.set(host, new QuoinProcess(['start', '--config', path], hosts.on(host)));
 }
 
-/** What the command line says on a host, or its error. */
+/** Runs the command line on a host and returns its output or its error. */
 async function quoin(host: number, ...words: readonly string[]): Promise<string> {
   const [program = '', ...args] = [...hosts.on(host), process.execPath, QUOIN, ...words];
   try {
@@ -70,11 +70,11 @@ async function untilHealthy(): Promise<void> {
     if (status.includes(`healthy: all ${NODES.length} nodes serve`)) return true;
     throw new Error(status);
   };
-  // Each time a command is started, which keeps a processor from the nodes that are waited for.
+  // Each poll starts a process, which takes a processor from the nodes being waited for.
   await waitFor('the cluster to be healthy', PATIENCE_MS, ask, 1000);
 }
 
-/** The application, and what it says of its writes. */
+/** The application under load, and its reports about its writes. */
 class Load {
   readonly #program: ChildProcessByStdio<Writable, Readable, null>;
   readonly #ended: Promise<void>;
@@ -112,7 +112,7 @@ test('a cluster on five machines serves while its network is divided and an addr
   const load = new Load();
   await load.goesOn();
 
-  // The application is with the three.
+  // The application is on the side of the three-node majority.
   await hosts.divide([0, 1]);
   await load.goesOn();
   expect(await quoin(0, 'put', 'cut-off', 'x', '--url', 'redis://127.0.0.1:7001')).toMatch(

@@ -35,7 +35,7 @@ async function newRepository(): Promise<string> {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
     cpSync(join(ROOT, path), join(directory, path));
   }
-  // The compiler's memory and its declarations, so that it checks nothing a second time.
+  // Copies the compiler's incremental state and declarations, so that it checks nothing a second time.
   cpSync(join(ROOT, 'dist'), join(directory, 'dist'), {
     recursive: true,
     filter: (path) => !/\.(js|map|txt)$|\/\.(sources|lock-\w+)$/.test(path),

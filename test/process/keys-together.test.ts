@@ -74,7 +74,7 @@ test.each(['yes', 'no'])('cluster clients are led to its group (cluster-redirect
 test('a backup brings its keys into a bucket that spreads them, and back, and into an eventual one', async () => {
   const client = await createClient({ url: `redis://${cluster.nodes[1]!.resp}` }).connect();
   const entries = Array.from({ length: 500 }, (_, i) => [`key:${i}`, String(i)] as const);
-  // It is stored in pieces, which are in another slot in each bucket.
+  // This value is stored in chunks, which are in a different slot in each bucket.
   const large = '0123456789abcdefghi'.repeat(60_000);
   await client.mSet(Object.fromEntries([...entries, ['large', large]]));
   await quoin('bucket', 'create', 'spread');

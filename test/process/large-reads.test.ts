@@ -1,4 +1,4 @@
-/** Large answers of a node to another one: a value of 100 MB, and a gigabyte in one answer, which other clients do not notice. */
+/** Large responses between nodes: a value of 100 MB, and a gigabyte in one response, without affecting other clients. */
 import { readFileSync } from 'node:fs';
 import { createConnection } from 'node:net';
 import { expect, test } from 'vitest';
@@ -9,7 +9,7 @@ import { connectRealClient } from '../support/real-clients.js';
 
 const VALUE_BYTES = 1_000_000;
 const TIMES = 1000;
-/** A node at rest takes 100 MB. The answer has a gigabyte. */
+/** An idle node uses 100 MB. The response is a gigabyte. */
 const MOST_MEMORY_BYTES = 600 * 1024 * 1024;
 
 /** The most memory that a process has had. */

@@ -114,7 +114,7 @@ let cluster: QuoinCluster;
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quoin-large-slot-'));
   const basePort = await freeBasePort(quoinPortOffsets(4));
-  // What is damaged is found by scrubbing. A node whose store it concerns as a whole ends, and starts again.
+  // Scrubbing finds the damage. A node whose whole store is affected exits and is restarted.
   const args = ['--restart', '--set', 'storage.scrubInterval=60s'];
   cluster = await QuoinCluster.start({ directory: join(directory, 'data'), basePort, args });
 });
@@ -129,7 +129,7 @@ async function quoin(...words: string[]): Promise<string> {
   return stdout;
 }
 
-/** Looks for the longest turns of all nodes until the work is done. */
+/** Tracks the longest event loop iteration of each node until the work is done. */
 async function longestTurns(isOver: () => boolean): Promise<Map<string, number>> {
   const longestMs = new Map<string, number>();
   while (!isOver()) {

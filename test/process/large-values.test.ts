@@ -76,7 +76,7 @@ async function besideSmallRequests(
   );
 }
 
-/** On a machine with much else to do the answer may come too late to be told, and the next value meet the one before. */
+/** On a busy machine the response may time out, and the next value may arrive while the previous one is still in progress. */
 async function set(client: RealClient, value: Buffer): Promise<unknown> {
   return await waitFor('room for the value', PATIENCE_MS, async () => {
     try {
@@ -91,8 +91,8 @@ async function set(client: RealClient, value: Buffer): Promise<unknown> {
 const CAMPAIGN_MB = Number(process.env.QUOIN_LARGE_MB ?? 0);
 
 /**
- * What a machine with much else to do may need for one turn of a node; a link or a loop that a value blocks takes longer. Beside other campaigns a node
- * may get a twentieth of the processors.
+ * The time that one event loop iteration may take on a busy machine; a link or a loop blocked by a value takes longer. Beside
+ * other campaigns a node may get a twentieth of the processors.
  */
 const ELECTION_TIMEOUT = CAMPAIGN_MB > 0 ? '20s' : '3s';
 
@@ -153,7 +153,7 @@ class LargeWriter {
   }
 
   async write(key: string): Promise<void> {
-    // Each one is another, and a copy that lacks its beginning or its end is noticed.
+    // Makes each value unique, so that a copy without its beginning or its end is detected.
     this.#value.write(key, 0);
     this.#value.write(key, VALUE_BYTES - key.length);
     await waitFor(`${key} to be written`, LONG_MS, async () => {
@@ -162,7 +162,7 @@ class LargeWriter {
         return await this.#client.call('SET', key, this.#value);
       } catch (error) {
         const message = error instanceof Error ? error.message : String(error);
-        // An error of the node, and not of a connection that ended with it.
+        // Distinguishes the node's error replies from a connection that closed because the node died.
         if (/^[A-Z]{4,} /.test(message)) this.refusals.push(message);
         else {
           this.close();
@@ -179,7 +179,7 @@ class LargeWriter {
   }
 }
 
-/** What a client tries again: whether the write has happened is not known, or there was no leader for a while. */
+/** Errors that a client retries: the write's outcome is unknown, or there was no leader for a while. */
 const UNDECIDED = /^(UNKNOWN|TRYAGAIN|CLUSTERDOWN) /;
 
 interface SmallUse {
@@ -228,7 +228,7 @@ async function useSmallKeys(fleet: Fleet, isOver: () => boolean): Promise<SmallU
   return use;
 }
 
-/** Has a node that was away applied what the others had committed when it came back? */
+/** Waits until a returning node has applied what the others had committed when it came back. */
 async function untilCaughtUp(fleet: Fleet, id: string): Promise<void> {
   const others = await groupsOf(fleet, 'n1');
   const commitOf = new Map(others.map(({ id: group, local }) => [group, local?.commitIndex ?? 0]));

@@ -43,7 +43,7 @@ async function program(code: string, line: string): Promise<RunningProcess> {
   return started;
 }
 
-/** Holders show themselves to a node in the background. Resolves when so many have. */
+/** Holders register with a node in the background. Resolves when this many have registered. */
 async function untilShown(holders: number): Promise<void> {
   await waitFor('nodes to know of the holders', PATIENCE_MS, async () => {
     const lists = await Promise.all(cluster.respPorts().map((port) => redisCli(port, 'CLIENT', 'LIST')));

@@ -55,7 +55,7 @@ test('either directory brings back the other one, whole or in part', async () =>
   await start(false);
   await write(10);
   await fleet.kill('n1');
-  // Turned on for a directory that exists.
+  // Enables the mirror for an existing directory.
   await start();
   expect(await repairedPlaces()).toBe(0);
   await write(10);
@@ -82,7 +82,7 @@ test('either directory brings back the other one, whole or in part', async () =>
   await start(false);
   await write(10);
   await fleet.kill('n1');
-  // What the mirror has is older now.
+  // The mirror is out of date now.
   await start();
   expect(readdirSync(join(mirrorDir, 'log'))).toEqual(readdirSync(join(dataDirectory, 'log')));
 });

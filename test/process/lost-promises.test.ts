@@ -32,7 +32,7 @@ async function get(node: string): Promise<string> {
   return await answer.text();
 }
 
-/** A node refuses to run; the line that it leaves. */
+/** Starts a node that refuses to run, and returns its last line on stderr. */
 async function refusal(node: string): Promise<string> {
   const process = fleet.startNode(node);
   expect(await process.end()).toEqual({ code: 1, signal: null });
@@ -42,7 +42,7 @@ async function refusal(node: string): Promise<string> {
 const directoryOf = (node: string): string => fleet.node(node).dataDirectory;
 const asideOf = (node: string): string => join(fleet.directory, `aside-${node}`);
 
-/** Puts a copy in the place of a directory: other files with the same contents. */
+/** Replaces a directory with its copy: different files with the same contents. */
 function putBack(node: string): void {
   rmSync(directoryOf(node), { recursive: true });
   cpSync(asideOf(node), directoryOf(node), { recursive: true });
@@ -54,7 +54,7 @@ test('a log that is cut short waits for all who may know the rest, and gets it b
   await fleet.kill('n2');
   const log = join(directoryOf('n2'), 'log');
   const path = join(log, readdirSync(log).sort().at(-1)!);
-  // Behind what was written there are zeros.
+  // The written bytes are followed by zeros.
   const writtenBytes = readFileSync(path).findLastIndex((byte) => byte !== 0) + 1;
   truncateSync(path, Math.floor(writtenBytes / 2));
   const process = fleet.startNode('n2');
@@ -103,7 +103,7 @@ test('a node that has lost its disk does not help one that was cut off to decide
       const answer = await fetch(`http://${fleet.node('n2').http}/readyz`);
       return (await answer.text()).includes('lost its data directory') ? true : undefined;
     });
-    // Not that there is no such key.
+    // The nodes must fail the read instead of reporting that the key does not exist.
     for (const node of ['n2', 'n3']) {
       const { status } = await fetch(`http://${fleet.node(node).http}/v1/kv/default/key`);
       expect([503, 504]).toContain(status);

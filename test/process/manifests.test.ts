@@ -33,7 +33,7 @@ function start(pod: number): void {
   pods[pod] = new QuoinProcess(words, [...hosts.on(pod), ...files]);
 }
 
-/** Asks as a probe does: at the address of the pod. */
+/** Sends a request to the pod's address, as a probe does. */
 async function probe(pod: number, path: string): Promise<string> {
   const [program = '', ...args] = [...hosts.on(0), 'curl', '--silent', '--fail-with-body'];
   return (await promisify(execFile)(program, [...args, `http://${hosts.addresses[pod]}:8001${path}`])).stdout;

@@ -18,7 +18,7 @@ interface Problem {
 
 describe('clients of coordinators and memory nodes', () => {
   let system: MemorySystem;
-  /** What clients know of the system. */
+  /** The proxy's URL, which is the only address that clients know. */
   let proxy: string;
 
   beforeAll(async () => {
@@ -45,7 +45,7 @@ describe('clients of coordinators and memory nodes', () => {
     }
   }
 
-  /** What a node itself holds: it stores all keys, so a read of one replica that it coordinates is answered by it. */
+  /** Returns a node's local value. It stores all keys, so it serves a one-replica read that it coordinates itself. */
   async function heldBy(id: string, key: string): Promise<string> {
     const answer = await fetch(urlOf(`http://${system.node(id).http}`, key, '?r=1'));
     const text = await answer.text();
@@ -172,11 +172,11 @@ describe('clients of coordinators and memory nodes', () => {
     await system.startAgain('n3');
     await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3']);
 
-    // The update has failed there: asked alone, it answers with what it had.
+    // The update has failed on n3: a read of that replica alone returns the old value.
     expect(await heldBy('n3', 'updated')).toBe('old');
     expect(await heldBy('n3', 'created')).toBe('nothing');
 
-    // A request coordinator notices and tells the memory node, which then has it itself.
+    // A request coordinator detects the stale copy and repairs it on the memory node.
     const coordinator = `http://${system.node('c1').http}`;
     const repairsBefore = await metric('c1', 'quoin_read_repairs_total');
     for (const key of ['updated', 'created']) {

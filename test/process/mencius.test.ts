@@ -15,7 +15,7 @@ afterAll(async () => {
   await cluster?.stop();
 });
 
-/** The node may have to miss another one first. */
+/** Retries, since the node may first have to detect that another one is down. */
 async function put(node: ClusterNode, key: string, value: string): Promise<void> {
   await waitFor(`${node.id} takes ${key}`, PATIENCE_MS, async () => {
     const { status } = await fetch(`http://${node.http}/v1/kv/default/${key}`, {

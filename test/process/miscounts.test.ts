@@ -14,7 +14,7 @@ const BUCKETS = [
   { name: 'rocks', replication: 'raft', engine: 'rocksdb' },
 ];
 const ID = Buffer.alloc(10, 1);
-/** A list that counts three elements, and the only one that it has. */
+/** A list whose metadata counts three elements, and the only element that it has. */
 const LIST = storedHead({ type: 'list', id: ID, count: 3, details: Buffer.alloc(0) });
 const ELEMENT = Buffer.concat([ID, Buffer.of(1), Buffer.alloc(8, 1)]);
 

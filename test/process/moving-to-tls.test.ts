@@ -41,7 +41,7 @@ test('a running cluster moves to TLS one node after the other, and its clients n
     try {
       await restart('n1', true);
       await untilConnected(plain, plainly('n1'));
-      // Half of the way: one node speaks both, the others have never heard of it.
+      // Halfway: one node accepts both TLS and plain connections, and the others have no TLS yet.
       await secure.bucket().set('greeting', 'hello');
       await restart('n2', true);
       await untilConnected(plain, plainly('n2'));

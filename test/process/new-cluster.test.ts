@@ -17,7 +17,7 @@ const BUCKETS = ['default', 'ordered', 'primary', 'mencius', 'quorum'];
 /** Writes of each key, one after the other: each is an entry of its own in the log. */
 const WRITES = 200;
 
-/** What a client knows of a key, and where that is. */
+/** A key's URL and the version that a client knows. */
 interface Known {
   readonly url: string;
   readonly version: string;
@@ -40,7 +40,7 @@ async function writeOften(url: string): Promise<Known> {
   return { url, version };
 }
 
-/** The key has other content now: nothing that goes by the old version takes it for the same. */
+/** Checks that the key has new content, and that no conditional request with the old version matches it. */
 async function expectOther({ url, version }: Known, content: string): Promise<void> {
   const read = await request(url, { headers: { 'if-none-match': version } });
   expect([url, read.status, await read.text()]).toEqual([url, 200, content]);

@@ -35,7 +35,7 @@ test('clients leave room for the files of the node', async () => {
     for (let i = 0; i < VALUES; i++) expect(await writer.call('SET', `large:${i}`, VALUE)).toBe('OK');
     writer.close();
     for (const client of clients) client.destroy();
-    // With the clients gone there is room again.
+    // With the clients gone, file descriptors are available again.
     await fleet.untilReady();
     expect(node.alive).toBe(true);
   } finally {

@@ -1,6 +1,6 @@
 /**
- * A leader that is paused (SIGSTOP) for longer than an election believes, when it goes on, that it still leads. Whatever it
- * is asked in that moment, it must not answer from what it held before.
+ * A leader that is paused (SIGSTOP) for longer than an election still believes that it leads when it resumes. It must not serve
+ * any request from its stale state.
  */
 import { describe, expect, test } from 'vitest';
 import { slotOf } from '../../src/base/slots.js';
@@ -34,7 +34,7 @@ async function writeAll(load: RecordedLoad, client: RealClient, keys: readonly s
   }
 }
 
-/** Pauses the group's leader until another leads and has acknowledged writes; asks it meanwhile, then lets it go on. */
+/** Pauses the group's leader until another one has acknowledged writes, sends it requests meanwhile, and then resumes it. */
 async function pauseLeader(fleet: Fleet, load: RecordedLoad, group: number, round: string): Promise<void> {
   const leader = await fleet.leaderOf(group, fleet.nodes[0]?.id ?? '');
   const witness = fleet.nodes.find(({ id }) => id !== leader);

@@ -1,4 +1,4 @@
-/** A proxy before coordinators before storage nodes, in real processes that are killed. */
+/** A proxy in front of coordinators and storage nodes, in real processes that are killed. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';

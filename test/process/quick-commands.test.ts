@@ -1,4 +1,4 @@
-/** Commands that are over in a moment load only what they need. */
+/** Short-lived commands load only the modules that they need. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

@@ -54,7 +54,7 @@ afterAll(async () => {
   await cluster?.stop();
 });
 
-/** Runs all programs at the same time, connected to this node. Returns what was wrong. */
+/** Runs all programs at the same time, connected to this node. Returns their problems. */
 async function play(round: number, { resp }: ClusterNode): Promise<Readonly<Record<string, unknown>>> {
   const problems: Record<string, unknown> = {};
   programs.onLine((line) => {

@@ -20,7 +20,7 @@ const urlsOf = (fleet: Fleet): string[] => fleet.nodes.map(({ resp }) => `redis:
 test('get, put, del and scan need the Redis port alone, and survive a dead node', async () => {
   await withFleet({ httpHost: '127.0.0.2' }, async (fleet) => {
     const urls = urlsOf(fleet);
-    // One of each node's slots.
+    // One key from each node's slots.
     const keys = ['a', 'b', 'c'];
     expect(await quoin(urls, 'put', 'a', 'before', '--ttl', '1h')).toBe('OK\n');
     expect(await refusal(urls[0]!, 'bucket', 'list')).toMatch(/^quoin: UNREACHABLE: http:/);

@@ -27,7 +27,8 @@ test('a node that crashes is started again, and stops when it is asked to', asyn
     await fleet.untilReady();
     expect(await (await fetch(url)).text()).toBe('value');
     expect(supervisor.stderr).toContain('SIGBUS, and is started again');
-    // Service managers ask for new certificates so, also where there are none. A node that stopped would take the next signal for the second.
+    // Service managers send SIGHUP to reload certificates, even if there are none. A node that stopped on it would treat the next
+    // signal as a second stop signal.
     supervisor.signal('SIGHUP');
     expect(await (await fetch(url)).text()).toBe('value');
     supervisor.signal('SIGTERM');

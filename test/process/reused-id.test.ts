@@ -1,4 +1,4 @@
-/** A machine that has left a cluster joins it again under its id, with an empty directory, and keeps what it promises from then on. */
+/** A machine that has left a cluster rejoins under its old id with an empty directory, and keeps its guarantees from then on. */
 import { rmSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { type Fleet, withFleet } from '../support/fleet.js';

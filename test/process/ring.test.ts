@@ -12,7 +12,7 @@ import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { QuoinCluster, waitFor } from '../support/local-cluster.js';
 
 const WRITERS = 2;
-/** Between the requests of a writer: six nodes share the processors with it. */
+/** The pause between a writer's requests, since six nodes share the processors with it. */
 const PAUSE_MS = 5;
 
 let directory: string;
@@ -59,13 +59,13 @@ interface RingNode {
   readonly links?: number;
 }
 
-/** In its order. */
+/** Returns the nodes in ring order. */
 async function ringNow(): Promise<readonly RingNode[]> {
   const text = await quoin('status', '--json', '--url', `redis://127.0.0.1:${basePort}`);
   return (JSON.parse(text) as { readonly ring: readonly RingNode[] }).ring;
 }
 
-/** Has each node found the one before it and those behind it? */
+/** Returns whether each node has found its predecessor and successors. */
 function isInOrder(ring: readonly RingNode[]): boolean {
   return ring.every(({ predecessor, successors, links }, index) => {
     const others = [...ring.slice(index + 1), ...ring.slice(0, index)].map(({ id }) => id);

@@ -68,7 +68,7 @@ describe('roles', () => {
     expect(await client.command('PING')).toBe('PONG');
     client.close();
 
-    // What is no data request works on either.
+    // Requests other than data requests work on both nodes.
     for (const path of ['/healthz', '/metrics', '/v1/cluster', '/v1/nodes', '/v1/buckets'])
       expect((await fetch(`http://${http(0)}${path}`)).status, path).toBe(200);
     const created = await fetch(`http://${http(0)}/v1/buckets`, {
@@ -97,7 +97,7 @@ describe('roles', () => {
 
   test('must hold one node that stores', async () => {
     const fronts = [start('a', 0, 'coordinator'), start('b', 1, 'coordinator')];
-    // The first node to hear the other one says so and ends; the other may still be waiting for it.
+    // The first node to contact the other reports the error and exits; the other may still be waiting for it.
     const ended = await waitFor('a node to end', PATIENCE_MS, () => fronts.find(({ alive }) => !alive));
     expect(ended.exit).toEqual({ code: 1, signal: null });
     expect(ended.stderr).toContain('has the role storage; a cluster needs at least one that has');

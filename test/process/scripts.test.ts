@@ -1,4 +1,4 @@
-/** Real nodes that speak TLS to each other: no script costs them their leader or their life, and a killed leader loses no popped element. */
+/** Real nodes with TLS between them: no script causes a leader change or a crash, and a killed leader loses no popped element. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TestAuthority } from '../support/certificates.js';
 import { Fleet, portOf } from '../support/fleet.js';

@@ -17,7 +17,7 @@ import { quoin } from '../cli/memory-io.js';
 import { type IssuedFiles, TestAuthority } from '../support/certificates.js';
 import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
 
-/** Debian's own, which has the package; another one may come first in the path. */
+/** Debian's Python, which has the package; another one may come first in the path. */
 const PYTHON = '/usr/bin/python3';
 const HEALTH_CHECK = `
 import grpc, sys
@@ -188,7 +188,7 @@ test('a backup is made and restored over TLS', async () => {
 test('a node with an expired certificate does not start, and one with a foreign certificate is not let in', async () => {
   const foreign = new TestAuthority('Another authority');
   onTestFinished(() => foreign.remove());
-  // It trusts the cluster, which has to refuse it.
+  // The new node trusts the cluster, so it is the cluster that must reject it.
   const ca = foreign.write('both.crt', foreign.certificate + readFileSync(made.ca, 'utf8'));
   const start = ({ cert, key }: IssuedFiles): QuoinProcess => {
     const at = (offset: number): string => `127.0.0.1:${basePort + 3 + offset}`;

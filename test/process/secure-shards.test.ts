@@ -19,7 +19,7 @@ interface Made {
   readonly password: string;
 }
 
-/** Between two requests of a client, so that the nodes have most of the processors. */
+/** The pause between a client's requests, which leaves most of the processors to the nodes. */
 const PAUSE_MS = 5;
 const processes: QuoinProcess[] = [];
 let directory: string;

@@ -26,13 +26,14 @@ describe('SHUTDOWN', () => {
         await connect(fleet, leader),
         await connect(fleet, leader, 'sessions'),
       ];
-      // One copy acknowledged, in memory: what the others miss of it must be on disk before the node ends.
+      // Writes are acknowledged by one in-memory copy, so those that the other replicas lack must reach the disk before the node
+      // exits.
       await eventual.call('CLIENT', 'QUORUM', 'w', '1');
       const writes: Promise<unknown>[] = [];
       for (let i = 0; i < WRITES; i++)
         for (const client of [linearizable, eventual]) writes.push(client.call('SET', `k${i}`, `v${i}`));
       expect(new Set(await Promise.all(writes))).toEqual(new Set(['OK']));
-      // As in Redis there is no answer: the connection ends.
+      // As in Redis there is no reply: the connection closes.
       await expect(linearizable.call('SHUTDOWN', 'NOSAVE')).rejects.toThrow();
       expect(await fleet.process(leader).end()).toEqual({ code: 0, signal: null });
       expect(existsSync(join(fleet.node(leader).dataDirectory, 'LOCK'))).toBe(false);

@@ -7,7 +7,7 @@ import { type Fleet, portOf, withFleet } from '../support/fleet.js';
 import { connectRealClient } from '../support/real-clients.js';
 
 const ELECTION_TIMEOUT_MS = 5000;
-/** On a busy machine two may stand for election at once, and then wait for the time-out. */
+/** Several attempts, because on a busy machine two nodes may campaign at once and then wait for the timeout. */
 const KEYS = ['a', 'b', 'c'];
 
 /** Pauses the node that leads a key's group; returns how long a write to the key takes then. */

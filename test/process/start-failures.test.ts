@@ -1,4 +1,4 @@
-/** Starts that must be refused: with the right code, in one line, with nothing changed on disk; and those that must not. */
+/** Which starts are rejected and which are not. A rejection has the right code, takes one line, and changes nothing on disk. */
 import {
   appendFileSync,
   cpSync,
@@ -23,7 +23,7 @@ const HEADER_BYTES = 40;
 const VERSION_AT = 8;
 const HEADER_CHECKSUM_AT = 36;
 
-/** What the node's past has left. */
+/** The number of keys from the node's earlier run. */
 const KEYS = 50;
 
 /** One node, whose directory each test fills again. */
@@ -57,7 +57,7 @@ function run(...words: readonly string[]): QuoinProcess {
   return process;
 }
 
-/** The one line that a refused command leaves. */
+/** Returns the single line that a rejected command prints. */
 async function refusal(process: QuoinProcess, exitCode = 1): Promise<string> {
   expect({ exit: await process.end(), stderr: process.stderr }).toMatchObject({
     exit: { code: exitCode, signal: null },
@@ -75,7 +75,7 @@ function startWith(sections: Readonly<Record<string, object>>): QuoinProcess {
   return run('start', '--config', path);
 }
 
-/** All files below a directory with their bytes; the lock comes and goes. */
+/** Returns all files below a directory with their bytes, except the transient lock file. */
 function contents(directory: string): Record<string, string> {
   const files: Record<string, string> = {};
   for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
@@ -98,7 +98,7 @@ async function expectKeys(count: number): Promise<void> {
   client.close();
 }
 
-/** Gives the node a past. */
+/** Gives the node the data directory of an earlier run. */
 function restorePast(): void {
   cpSync(past, fleet.node('n1').dataDirectory, { recursive: true });
 }
@@ -131,7 +131,7 @@ describe('addresses', () => {
         await new Promise((resolve) => holder.close(resolve));
       }
     }
-    // Nothing was formed: with another configuration this directory can still become anything.
+    // No cluster was formed, so the directory can still be used with any other configuration.
     expect(contents(fleet.node('n1').dataDirectory)).toEqual({});
     fleet.startNode('n1');
     await fleet.untilReady();
@@ -282,7 +282,7 @@ describe('logs', () => {
   test('one with a torn tail is taken up where it was whole', async () => {
     restorePast();
     const path = lastSegment();
-    // Half of a batch that was being written when the power failed: begun like any, never ended.
+    // Half of a batch that was being written when the power failed: it has a valid start but no end.
     const tail = tailOf(path);
     truncateSync(path, tail);
     const begun = Buffer.concat([Buffer.from('QnBt', 'latin1'), Buffer.alloc(700, 0x5a)]);

@@ -1,6 +1,6 @@
 /**
- * What moves no leadership: the death of a follower, endless scripts, and an application that blocks its loop beside embedded nodes. Where much else is going
- * on a leader may lose its office for that alone, so this file has the machine to itself.
+ * Events that must not change leadership: the death of a follower, endless scripts, and an application that blocks its event loop
+ * beside embedded nodes. Load alone can unseat a leader, so this file has the machine to itself.
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';

@@ -1,4 +1,4 @@
-/** Being asked to stop: in the middle of a start, and under load. The exit is clean, and the next start has everything. */
+/** Stop requests during startup and under load. The exit is clean, and the next start has all data. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';

@@ -22,7 +22,7 @@ beforeEach(() => {
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
 });
 
-/** Resolves with where it listens, once it does. */
+/** Starts a supervisor, and resolves with its address once it listens. */
 async function startSupervisor(
   name: string,
   words: readonly string[],

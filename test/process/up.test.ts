@@ -177,7 +177,7 @@ describe('quoin up', () => {
     const nodes = await running.ready();
     running.child.kill('SIGTERM');
     await gone(nodes);
-    // In order: a node that was killed leaves its lock behind.
+    // The stop was clean: a killed node would leave its lock file behind.
     expect(existsSync(join(nodes[0]?.dir ?? '', 'LOCK'))).toBe(false);
   });
 

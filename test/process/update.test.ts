@@ -117,7 +117,7 @@ function filesIn(directory: string): string[] {
     });
 }
 
-/** Resolves with the line with which a process of the earlier release has refused to run. */
+/** Resolves with the error line of an earlier release's process that refuses to run. */
 async function refusalOf(refusing: QuoinProcess): Promise<string> {
   expect(await refusing.end()).toEqual({ code: 1, signal: null });
   const line = refusing.stderr.trim().split('\n').at(-1) ?? '';

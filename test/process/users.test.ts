@@ -1,4 +1,4 @@
-/** The users of the help and of the page on security: each does its work with the usual clients, and no more. */
+/** The example users from the help and the security page: each can do its work with the usual clients, and nothing more. */
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -45,7 +45,7 @@ async function redisCli(user: User, ...words: readonly string[]): Promise<string
   return (await runProcess('redis-cli', [...login, '--no-auth-warning', ...words])).trim();
 }
 
-/** What a plain client and one of clusters are answered. */
+/** Returns the replies that a plain client and a cluster client get. */
 async function withIoredis(
   user: User,
   ask: (client: Redis | Cluster) => Promise<unknown>,

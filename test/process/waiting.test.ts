@@ -1,4 +1,4 @@
-/** Commands that wait, on a real cluster: each scene plays on Redis and on Quoin, and both must give the same bytes. */
+/** Blocking commands on a real cluster: each scenario runs on Redis and on Quoin, and both must return the same bytes. */
 import { afterAll, expect, test } from 'vitest';
 import { type QuoinCluster, waitFor } from '../support/local-cluster.js';
 import { type RedisServer, startRedisServer } from '../support/redis-server.js';
@@ -46,7 +46,7 @@ class Client {
     return new Client(socket, await RespSocket.connect(address), id);
   }
 
-  /** Sends commands in one piece, and waits until the connection is blocked. */
+  /** Sends commands in one write, and waits until the connection is blocked. */
   async block(...lines: readonly string[]): Promise<void> {
     this.socket.write(Buffer.concat(lines.map((line) => encodeCommand(...wordsOf(line)))));
     await this.until(/ flags=b /);
@@ -59,7 +59,7 @@ class Client {
   }
 }
 
-/** Notes all replies of a scene. */
+/** Records all replies of a scenario. */
 class Stage {
   readonly seen: unknown[] = [];
   readonly #addresses: readonly string[];
@@ -86,7 +86,7 @@ class Stage {
     }
   }
 
-  /** Each is at the next node, unless one is named. */
+  /** Connects a client to the next node, unless a node is given. */
   async client(node = this.#clients.length + 1): Promise<Client> {
     const client = await Client.at(this.#addresses[node % this.#addresses.length]!);
     this.#clients.push(client);

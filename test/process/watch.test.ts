@@ -1,4 +1,4 @@
-/** WATCH on real nodes: what a transaction knows of its keys outlives the leader that was asked. */
+/** WATCH on real nodes: a transaction's watched keys stay valid across a change of leader. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { slotOf } from '../../src/base/slots.js';
 import { Fleet } from '../support/fleet.js';

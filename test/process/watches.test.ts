@@ -1,4 +1,4 @@
-/** Watchers of every kind, and caches that live by the same feed, while a node that leads a group, and to which some are connected, is killed. */
+/** Watchers of every kind, and caches that use the same change feed, while a group's leader with connected watchers is killed. */
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ClientReadableStream } from '@grpc/grpc-js';
@@ -128,7 +128,7 @@ function seenBy({ stdout }: QuoinProcess): Seen {
   return seen;
 }
 
-/** `kill` is called in the middle. `written` hears of each write that was acknowledged. */
+/** Calls `kill` halfway through, and `written` for each acknowledged write. */
 async function write(
   bucket: Bucket,
   kill: () => Promise<void>,
@@ -155,14 +155,14 @@ test('watchers over HTTP, gRPC, in TypeScript and on the command line miss nothi
   const words = ['watch', 'seen:', '--json', '--after', '0', '--url', `redis://${fleet.nodes[1]!.resp}`];
   const command = new QuoinProcess(words);
   ended.push(() => command.signal('SIGKILL'));
-  // It begins with the present state, and so says when it has begun.
+  // The command starts with a snapshot, so its output shows when it has begun.
   await waitFor('the command to begin', PATIENCE_MS, () => command.stdout.includes('reset') || undefined);
   await write(client.bucket(), () => fleet.kill('n1'));
   const all = [overHttp, overGrpc, inTypeScript];
   await waitFor('all changes', PATIENCE_MS, () => all.every(({ isDone }) => isDone === true) || undefined);
   await waitFor('the last line', PATIENCE_MS, () => seenBy(command).isDone);
   for (const { values } of all) for (const key of KEYS) expect(values.get(key)).toEqual(EACH);
-  // The command gets the present state of each group when it reaches that group, which may have its first values by then.
+  // The command gets each group's snapshot when it reaches that group, which may have its first values by then.
   for (const values of seenBy(command).values.values())
     expect(values).toEqual(EACH.slice(EACH.indexOf(values[0]!)));
 });
@@ -170,7 +170,7 @@ test('watchers over HTTP, gRPC, in TypeScript and on the command line miss nothi
 const MAX_STALENESS_MS = 1000;
 const CACHED = KEYS.map((key) => `cached:${key}`);
 
-/** Reads all keys again and again, and notes values that are older than they may be. */
+/** Reads all keys repeatedly, and records values that are staler than allowed. */
 class CacheReader {
   readonly tooOld: string[] = [];
   readonly #bucket: Bucket;

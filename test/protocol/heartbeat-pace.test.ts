@@ -4,7 +4,7 @@ import { HeartbeatPace, REST_FACTOR } from '../../src/protocol/heartbeat-pace.js
 const INTERVAL_MS = 100;
 const REST_MS = REST_FACTOR * INTERVAL_MS;
 
-/** A node whose own clock is `offsetMs` behind the time that all share, and when it beats, by that time. */
+/** Returns the heartbeat times, in shared time, of a node whose own clock is `offsetMs` behind. */
 function beatsOf(offsetMs: number, firstMs: number, count: number): number[] {
   const pace = new HeartbeatPace(INTERVAL_MS, { offsetMs });
   pace.latest(firstMs - offsetMs);

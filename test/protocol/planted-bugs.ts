@@ -4,7 +4,7 @@ import { expect, it, vi } from 'vitest';
 /** Each must be found within this number of seeds. */
 const MAX_SEEDS = 400;
 
-/** A bug is planted by mocks. Its search begins with the seed that found it when it was last looked for. */
+/** A bug is planted with mocks. The search starts at the seed that last found it. */
 export type PlantedBug = readonly [name: string, firstSeed: number, plant: () => void];
 
 export function itCatches(bugs: readonly PlantedBug[], runSeed: (seed: number) => void): void {

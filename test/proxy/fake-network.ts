@@ -1,4 +1,4 @@
-/** Nodes as a proxy meets them, and the time that it lives in: both stand still until told. */
+/** Fake nodes and a manual clock for proxy tests. Neither does anything until the test drives it. */
 import type { Clock, Timer } from '../../src/env/env.js';
 import type { ClusterView, ProxyNetwork } from '../../src/proxy/heartbeats.js';
 import type { HeartbeatOutcome } from '../../src/proxy/rotation.js';
@@ -51,7 +51,7 @@ export class StepClock implements Clock {
   }
 }
 
-/** All promises that can be settled are. */
+/** Resolves once all pending promise callbacks have run. */
 function settled(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(resolve);
@@ -61,7 +61,7 @@ function settled(): Promise<void> {
 export class FakeNodes implements ProxyNetwork {
   /** By HTTP address; `hangs` never answers, which shows after the time-out. Absent: nothing is there. */
   readonly health = new Map<string, HeartbeatOutcome | 'hangs'>();
-  /** What each node tells of the cluster. */
+  /** The cluster view that each node reports. */
   readonly views = new Map<string, ClusterView>();
   readonly looks: string[] = [];
   beats = 0;

@@ -20,7 +20,7 @@ class Fixture {
     });
   }
 
-  /** Every node of the cluster is well and knows this map. */
+  /** Makes every node of the cluster healthy and gives it this map. */
   form(epoch: number, ids: readonly string[], clusterId?: string): void {
     for (const id of ids) {
       this.nodes.health.set(`${id}:80`, 'ready');

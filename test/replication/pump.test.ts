@@ -6,7 +6,7 @@ import { Pump, type Pumped } from '../../src/replication/pump.js';
 import { quietHub } from '../support/hub.js';
 import { type ManualEnv, manualEnv, quietDisk } from '../support/manual-env.js';
 
-/** A disk that notes syncs, and fails them from a moment on. */
+/** A disk that records syncs, and fails them once `broken` is set. */
 class WatchedDisk {
   syncs = 0;
   broken = false;
@@ -52,7 +52,7 @@ class Fixture {
     this.disk.syncs = 0;
   }
 
-  /** A replica with something to write, that notes what is asked of it. */
+  /** A replica with something to write, which records the calls that it gets. */
   replica(name: string, group: number, writes = true): Pumped {
     let index = 0;
     return {
@@ -98,7 +98,7 @@ describe('a turn', () => {
     expect(fixture.events).toEqual(['sync', 'a promises']);
     fixture.events.length = 0;
     fixture.env.clock.turn();
-    // The promise and what the replica has to say now are one frame.
+    // The promise and the replica's new messages go out in one frame.
     expect(fixture.events).toEqual(['a gathers', 'a collects', 'frame', 'a applies']);
   });
 
@@ -118,7 +118,7 @@ describe('a turn', () => {
     const turn = ['guest hands over', 'a gathers', 'a collects', 'frame', 'a applies', 'guest sends'];
     expect(events).toEqual(turn);
     fixture.env.clock.turn();
-    // The part that takes turns has asked for no turn of its own.
+    // The participant has not requested an iteration of its own.
     expect(events.slice(turn.length)).toEqual(['sync', 'a promises']);
   });
 

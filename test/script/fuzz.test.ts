@@ -1,4 +1,7 @@
-/** Generated scripts that Redis could not judge. Each must end with a reply, and a counted run with the same one every time. */
+/**
+ * Generated scripts that cannot be compared with Redis. Each must end with a reply, and a counted run must give the same reply
+ * every time.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { effort } from '../support/effort.js';

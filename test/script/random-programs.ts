@@ -1,7 +1,7 @@
 /** Writes random scripts that end: expressions, strings, patterns, number formats, tables and the libraries for data. */
 type Pick = (bound: number) => number;
 
-// Without 0: constants of Lua that are equal are one, and so -0 may become 0.
+// 0 is left out: Lua merges equal constants, so -0 may become 0.
 const NUMBERS = [
   '1',
   '-1',
@@ -154,7 +154,7 @@ function value(pick: Pick, depth: number): string {
 function tableProgram(pick: Pick): string {
   const added = Array.from({ length: 3 + pick(8) }, () => `t[${1 + pick(12)}]=${pick(50)}`);
   const removed = Array.from({ length: pick(5) }, () => 1 + pick(12));
-  // In Redis the place of a removed key may serve the next one, which follows from hashes.
+  // In Redis the slot of a removed key may be reused for the next one, depending on hashes.
   const steps = [...added, ...removed.map((key) => `if t[${key}] then t[${key}]=nil end`)];
   const start = one(pick, ['{}', '{1,2,3}', '{1,nil,3}', '{nil,nil,3}', '{1,2,3,4,5,n=1}']);
   return `local t=${start} ${steps.join(' ')} return {#t,table.maxn(t),#{unpack(t,1,6)}}`;
@@ -162,6 +162,6 @@ function tableProgram(pick: Pick): string {
 
 export function randomProgram(pick: Pick): string {
   if (pick(5) === 0) return tableProgram(pick);
-  // What fails must fail with the same words.
+  // A failure must have the same message.
   return `local a,b=${value(pick, 2)} return {a,b or "none",${value(pick, 1)}}`;
 }

@@ -1,4 +1,4 @@
-/** A script gets hold of nothing but the values of Lua, and ends at the same point everywhere. */
+/** A script can reach only Lua values, and is stopped at the same point on every replica. */
 import { describe, expect, test } from 'vitest';
 import { ScriptWorld } from './script-world.js';
 

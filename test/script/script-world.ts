@@ -64,7 +64,7 @@ export class ScriptWorld {
   }
 }
 
-/** Of a number, a truth value or nothing. */
+/** Formats a number, a boolean or nil. */
 function plain(value: unknown): string {
   if (typeof value === 'bigint') return `${value}`;
   return JSON.stringify(typeof value === 'boolean' ? Number(value) : value);

@@ -1,4 +1,4 @@
-/** Runs with a time limit. The limits here count how often they are asked, so that no test depends on the speed of the machine. */
+/** Runs with a time limit. The limits here count how often they are checked, so that no test depends on the machine's speed. */
 import { describe, expect, test } from 'vitest';
 import { ScriptEngine } from '../../src/script/engine.js';
 import { FULL_BUDGET, type TimeLimit } from '../../src/script/meter.js';

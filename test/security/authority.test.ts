@@ -1,4 +1,4 @@
-/** Join tokens: who comes in with one, and how the first connection is safe. */
+/** Join tokens: who can join with one, and how the first connection is secured. */
 import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** TLS on the ports for clients: who gets in with which certificate, and what the others are told. */
+/** TLS on the client ports: which certificates are accepted, and which errors other clients get. */
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';

@@ -1,4 +1,4 @@
-/** Certificate files as people have them, and what the start says of those that cannot work. */
+/** Certificate files in common forms, and the startup errors for unusable ones. */
 import { execFileSync } from 'node:child_process';
 import { createPublicKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';

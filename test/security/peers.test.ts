@@ -1,4 +1,4 @@
-/** TLS between nodes: whose certificates they take, for whom one speaks, and how a cluster moves to it. */
+/** TLS between nodes: which certificates they accept, which node a certificate authenticates, and how a cluster moves to TLS. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
@@ -69,7 +69,7 @@ class Machine {
     return this;
   }
 
-  /** Dials once, and waits for what becomes of it. */
+  /** Dials once, and waits for the outcome. */
   async dial(to: Machine): Promise<{ readonly link: Link; readonly events: RecordedEvents }> {
     const events = new RecordedEvents();
     const link = this.#network.dial(to.address, events);
@@ -94,7 +94,7 @@ test('two nodes of a cluster know each other by their certificates, and each spe
   expect(['n1', 'n2'].map((node) => accepted?.speaksFor?.(node))).toEqual([false, true]);
 });
 
-/** The answer to a client that acts like a node, with this certificate: until the other side hangs up. */
+/** Connects as a node with this certificate, and returns all that is received until the other side closes. */
 async function intrude(to: Machine, files: IssuedFiles | undefined): Promise<string> {
   const shown = files && { cert: readFileSync(files.cert), key: readFileSync(files.key) };
   const { host, port } = splitAddress(to.address);
@@ -151,7 +151,7 @@ test('gRPC clients need no certificate unless the node asks for one', async () =
   expect(await ask(strict, credentialsOf(client))).toEqual({ status: 1 });
   await expect(ask(strict, credentialsOf())).rejects.toThrow(/UNAVAILABLE/);
 
-  // A machine that comes for its first certificate gets a session, which lets it in as little.
+  // A machine that requests its first certificate gets a TLS session, which must not give it access either.
   const { host, port } = splitAddress(strict.address);
   const options = { host, port, ca: authority.certificate, ALPNProtocols: ['h2'] };
   const first = connect({ ...options, ALPNProtocols: [ENROLMENT] }).resume();

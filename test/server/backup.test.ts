@@ -81,7 +81,7 @@ class Chain {
     }
   }
 
-  /** False: there was no answer in time, or an error. No other client writes the key, so it may be written again. */
+  /** Resolves to false after a timeout or an error. No other client writes the key, so the write can be retried. */
   #write(key: string, value: string): Promise<boolean> {
     const node = this.#random.pick([...this.#world.nodes.values()]);
     return new Promise((resolve) => {
@@ -104,7 +104,7 @@ class Chain {
     });
   }
 
-  /** What is wrong with a backup that began when `acknowledgedBefore` were. */
+  /** Returns the problems of a backup that began after `acknowledgedBefore` writes were acknowledged. */
   check(values: ReadonlyMap<string, string>, acknowledgedBefore: number): string[] {
     const found = Array.from({ length: KEYS }, (_, key) => Number(values.get(`${this.#name}:${key}`) ?? 0));
     const newest = Math.max(...found);

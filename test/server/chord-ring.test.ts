@@ -39,14 +39,14 @@ async function startWithCoordinator(world: NodeWorld, options: StartOptions): Pr
 
 const STOOD_STILL_MS = 1000;
 
-/** Writes that were acknowledged and are lost, by a node that stood still while their keys moved. */
+/** Returns the number of acknowledged writes lost through a node that was paused while their keys migrated. */
 async function lostByOldRoute(): Promise<number> {
   const world = new NodeWorld('old route', 4);
   const nodes = await startWithCoordinator(world, { ...RING, replicas: 1 });
   const coordinator = nodes[3]!;
   const process = world.machines[3]!.process!;
   process.busyUntilMs = world.scheduler.nowMs + STOOD_STILL_MS;
-  // It hears nothing of the others when it goes on, but only of the node that has left.
+  // When it resumes, it can hear only the node that has left.
   for (const other of [1, 2]) world.fabric.block(other, 3);
   await world.settled(nodes[1]!.admin.nodes.remove('n1'));
   await world.until('it has left', () => world.failures.has(0), 120_000);
@@ -318,7 +318,7 @@ describe('a ring without a master', () => {
     await expectAll(world, coordinator, 20);
     const beganMs = world.scheduler.nowMs;
     for (let round = 0; round < 3; round++) await expectAll(world, coordinator, 20);
-    // A third of them at the slow one would take three times as long.
+    // If a third of the reads went to the slow node, they would take three times as long.
     expect(world.scheduler.nowMs - beganMs).toBeLessThan(60 * 2);
     const rateOf = (node: Node): number =>
       node.status.membership.states().find(({ id }) => id === coordinator.id)?.load?.requestsPerSecond ?? 0;

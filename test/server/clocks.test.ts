@@ -38,7 +38,7 @@ class ClockWorld extends NodeWorld {
     await this.until('it is ready again', () => node.status.ready());
   }
 
-  /** How long a key that was written with one second to live is there, at the node that sees it longest. */
+  /** Returns how long a key written with a TTL of one second exists, on the node that sees it longest. */
   async lifeOf(bucket: string, at: Node, words: readonly Word[]): Promise<number> {
     expect(await this.run(at, words, { bucket })).toBe('+OK');
     const writtenMs = this.scheduler.nowMs;

@@ -73,7 +73,7 @@ security: { users: [{ name: ${name}, password: ${name} }] }
     const set = [`node.id=${name}`, `node.zone=${name}`, `node.dataDir=${name}`];
     const fromSet = parseConfiguration('', 'quoin.yaml', set);
     expect(fromSet.node).toEqual(fromFile.node);
-    // What the file was read as can be written, and read again.
+    // The parsed configuration can be written and parsed again.
     expect(parseConfiguration(stringify(documentOf(fromSet)), 'quoin.yaml')).toEqual(fromSet);
   },
 );

@@ -22,7 +22,7 @@ async function expectAll(world: NodeWorld, node: Node, buckets = ['default', 'ev
       );
 }
 
-/** One node after the other, as an operator does it. */
+/** Restarts the nodes one after the other, as an operator does. */
 async function restart(
   world: NodeWorld,
   nodes: Node[],
@@ -36,7 +36,7 @@ async function restart(
   }
 }
 
-/** Until nothing is on its way any more; looking is slow, so it is done now and then. */
+/** Waits until no change is in progress. The check is slow, so it runs only at intervals. */
 async function settled(
   world: NodeWorld,
   nodes: readonly Node[],

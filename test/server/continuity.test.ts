@@ -1,4 +1,7 @@
-/** A node whose data directory holds less than the node has promised takes part in nothing; one that only looks new does. */
+/**
+ * The rollback check: a node whose data directory holds less than it has promised does not participate, but one whose directory
+ * only looks new does.
+ */
 import { describe, expect, test } from 'vitest';
 import { firstMap } from '../../src/cluster/formation.js';
 import type { NodeDescription } from '../../src/cluster/map.js';

@@ -1,6 +1,6 @@
 /**
- * The failures that a replicated store is for, each by its name: writes before, while and after it happens, on a network that keeps
- * its promises and on one that loses messages. In the end all replicas hold the same, and all that was acknowledged.
+ * The named failure scenarios of a replicated store, with writes before, during and after each, on a reliable and on a lossy
+ * network. In the end all replicas are equal and hold every acknowledged write.
  */
 import { describe, expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../sim/network-faults.js';
@@ -27,7 +27,7 @@ class Scenario {
     this.nodes = await this.world.startAll(OPTIONS);
   }
 
-  /** Through this node, until each write is acknowledged. */
+  /** Writes through this node, retrying until each write is acknowledged. */
   async write(stage: string, node: Node): Promise<void> {
     for (let number = 0; number < WRITES; number++) {
       const key = `${stage} ${number}`;
@@ -71,7 +71,7 @@ class Scenario {
     );
   }
 
-  /** Every replica has the same, and every node answers with all that was acknowledged. */
+  /** Checks that all replicas are equal, and that every node returns every acknowledged write. */
   async compare(): Promise<void> {
     const { world, nodes } = this;
     world.fabric.faults = CALM_NETWORK;

@@ -89,7 +89,7 @@ class Clients {
   }
 }
 
-/** Changes all that falls to this machine: a third of the keys, one by one or with their pages, and a third of the entries. */
+/** Damages this machine's share: a third of the keys, one by one or with their pages, and a third of the entries. */
 function damage(world: NodeWorld, number: number, random: SeededRandom): void {
   const contents = world.contents[number]!;
   const [fromToken, toToken] = [number, number + 1].map((third) => Math.floor((third / 3) * TOKEN_END));

@@ -1,6 +1,6 @@
 /**
- * Records that are damaged on nodes' disks, on the whole way: the client gets the right answer, the node goes on, and the record comes from
- * another replica. Where none has it, reads of that key alone fail, until it is written.
+ * End-to-end tests of damaged records on disk: the client gets the right reply, the node keeps running, and the record is fetched
+ * from another replica. If no replica has it, only reads of that key fail, until it is written again.
  */
 import { expect, test } from 'vitest';
 import { type LogFields, type Logger, SILENT_LOGGER } from '../../src/base/logger.js';
@@ -21,7 +21,7 @@ const OPTIONS: StartOptions = {
 };
 const KEY = Buffer.from('damaged');
 
-/** Keeps what a node says of repairs. */
+/** A logger that records a node's repair warnings. */
 const recording = (repairs: LogFields[]): Logger => ({
   ...SILENT_LOGGER,
   warn(fields, message) {
@@ -148,7 +148,7 @@ test('a record that is damaged on every disk is taken from the log', async () =>
 });
 
 test.each([
-  // The log does not say by itself what this one has written.
+  // After an APPEND the log alone does not contain the value.
   ['default', 'append'],
   ['eventual', 'set'],
 ])(

@@ -7,7 +7,7 @@ import { nodesOf, type ShardDescription } from '../../src/topology/static/shards
 import { NodeWorld } from './support-nodes.js';
 import { expectAll, httpOf, write } from './support-shards.js';
 
-/** As a configuration has it that does not describe the bucket. */
+/** The bucket's specification when the configuration does not describe it. */
 const DEFAULT: BucketSpecification = { name: 'default', replication: 'primary', engine: 'memory', ttlMs: 0 };
 const LOOSE: BucketSpecification = { ...DEFAULT, name: 'loose', primary: { acks: 0 } };
 

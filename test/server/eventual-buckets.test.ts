@@ -226,7 +226,7 @@ describe('a map that changes under requests', () => {
     const nodes = await world.startAll({ buckets: BUCKETS });
     await world.settled(nodes[0]!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'gone' }));
     const gone = nodes[2]!.data.bucketByName('gone')!;
-    // The third still speaks, and hears nothing.
+    // The third node can still send, but receives nothing.
     for (const from of [0, 1]) world.fabric.block(from, 2);
     await world.settled(nodes[0]!.admin.buckets.drop('gone'));
     expect(nodes[2]!.data.bucketByName('gone')).toBeDefined();

@@ -1,6 +1,6 @@
 /**
- * Whole nodes with an eventual bucket that removes records without a tombstone: what was replaced does not come back with a replica
- * that was away, and what is in use stays.
+ * Whole nodes with an eventual bucket that removes records without a tombstone: a returning replica does not resurrect replaced
+ * values, and keys in use stay.
  */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';

@@ -27,7 +27,7 @@ function memoryOf(node: Node): number {
   return node.status.eventual.statistics()!.bounds.memoryBytes;
 }
 
-/** Carries out commands at once; `watch` sees every moment until all are answered. */
+/** Runs commands concurrently, and calls `watch` at every step until all have replies. */
 async function burst(
   world: NodeWorld,
   node: Node,
@@ -140,14 +140,14 @@ describe('an eventual bucket with a bound of memory', () => {
       await Promise.all(nodes.map((node) => world.run(node, ['DBSIZE'], { bucket: NAME })));
     const keys = await keysOf();
     expect(Number(keys[0])).toBeGreaterThan(10_000);
-    // Without its index the bucket would have room for the second one.
+    // The second value would fit if the bucket had no index.
     for (const node of nodes)
       for (const sizeBytes of [bound * 2, bound - 1000]) {
         const reply = await world.run(node, ['SET', 'large', Buffer.alloc(sizeBytes)], { bucket: NAME });
         expect(reply).toBe(OOM);
       }
     expect(await keysOf()).toEqual(keys);
-    // One that fits takes the place of thousands.
+    // A value that fits evicts thousands of keys.
     const half = Buffer.alloc(bound / 2, 'h');
     expect(await world.run(nodes[0]!, ['SET', 'half', half], { bucket: NAME, quorum: { w: 3 } })).toBe('+OK');
     for (const node of nodes) {
@@ -197,7 +197,7 @@ describe('an eventual bucket with a bound of idle time', () => {
       expect(await read(world, node, 'k0')).toBeNull();
       expect(await read(world, node, 'k7')).toBe('v');
     }
-    // Nothing of it was a matter of repair, and the replicas are equal.
+    // No repair was involved, and the replicas are equal.
     for (const node of nodes) expect(node.status.eventual.statistics()!.repair.keysMended).toBe(0);
   });
 

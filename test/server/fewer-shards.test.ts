@@ -22,7 +22,7 @@ test('a store of two shards becomes one of a single shard while it is written, a
   const nodes = [await world.start(0, both), await world.start(1, both), await world.start(2, both)];
   await world.until('they serve', () => nodes.every((node) => node.status.ready()));
   await write(world, nodes[0]!, 0, 20);
-  // It hears of all this when it is back.
+  // This node learns of the resharding when it returns.
   world.crash(2);
   await world.settled(nodes[1]!.admin.shards.reshard(both.shards.slice(0, 1)));
   await write(world, nodes[0]!, 20, 40);

@@ -11,7 +11,7 @@ import { bucketOf, command, plain } from '../support/test-machine.js';
 const RAFT = bucketOf(0);
 const BUCKETS = [RAFT, quorumBucket(1), quorumBucket(2)];
 
-/** Carries out a flush; what failed is named in `failing`. */
+/** Runs a flush in which the steps named in `failing` fail. */
 async function flush(
   name: string,
   bucket: BucketDescription,

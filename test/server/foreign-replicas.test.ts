@@ -28,7 +28,7 @@ test('replicas that are no nodes pull all keys, then those that are written, eac
   await world.run(node!, ['SET', 'd', 'd-1']);
   await pull(0);
   expect(Object.fromEntries(copies[0]!)).toEqual({ a: 'a-1', b: 'b-2', c: '', d: 'd-1' });
-  // What is not text comes as JSON can show it, and does not hold up the rest.
+  // A value that is not text arrives in the form that JSON can represent, and does not block the rest.
   await world.run(node!, ['SET', 'e', Buffer.from([0xff])]);
   const shown = await world.settled(replicas[0]!.next());
   replicas[0]!.confirm({ key: shown!.key, value: Buffer.from('\ufffd') });

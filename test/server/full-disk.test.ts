@@ -1,4 +1,4 @@
-/** Nodes whose disks fill up refuse what needs room, when too few others have any, and nothing else. */
+/** Nodes with full disks reject only requests that need space, and only when too few other nodes have any. */
 import { describe, expect, test } from 'vitest';
 import type { SimulatedDisk } from '../../sim/disk.js';
 import type { Node } from '../../src/server/node.js';
@@ -6,7 +6,7 @@ import { EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';
 
 const LITTLE_BYTES = 2 ** 29;
 
-/** First little room is left, and then none. */
+/** Leaves little free space at first, and then none. */
 async function fill(
   world: NodeWorld,
   nodes: readonly Node[],

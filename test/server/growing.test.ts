@@ -6,7 +6,7 @@ import { NodeWorld } from './support-nodes.js';
 
 const JOIN_FIRST = { join: [addressOfNode(0)] };
 
-/** Of this group, as its leader has them. */
+/** Returns the voters of a group, as its leader sees them. */
 function votersOf(nodes: readonly Node[], group: number): string[] {
   for (const node of nodes)
     for (const { group: id, local } of node.status.groupStatus())

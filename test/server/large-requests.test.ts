@@ -12,7 +12,7 @@ import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';
 
 const KIB = 1024;
 const LONG = '0123456789abcdefghi'.repeat(KIB);
-/** Large, but not long enough for pieces. */
+/** Large, but not long enough to be split into chunks. */
 const MEDIUM = LONG.slice(0, 1500);
 
 let restoreLimits: () => void;
@@ -27,7 +27,7 @@ beforeAll(() => {
 });
 afterAll(() => restoreLimits());
 
-/** The way to one group, which answers when it is told to. */
+/** A fake route to one group, which replies when the test tells it to. */
 class Way {
   readonly env = manualEnv('large');
   readonly large = new LargeRequests({ clock: this.env.clock, env: this.env }, this);

@@ -9,7 +9,7 @@ import { LOG_PROTOCOLS } from '../../src/replication/log/protocols.js';
 import { bytes } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, NodeWorld } from './support-nodes.js';
 
-/** Logs begin where the states end. */
+/** Logs are truncated up to the last checkpoint. */
 afterAll(changeLimits({ retainedLogEntries: 0 }));
 
 /** Mencius keeps this many entries more than others do. */

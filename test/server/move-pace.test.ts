@@ -1,4 +1,4 @@
-/** Slots move no faster than they may, and not at all while movements are paused. */
+/** Slot migration obeys its rate limit, and stops while it is paused. */
 import { expect, test } from 'vitest';
 import { slotOf } from '../../src/base/slots.js';
 import type { Node } from '../../src/server/node.js';
@@ -22,7 +22,7 @@ test('a pause holds slots where they are, also when all nodes have started again
   await world.settled(nodes[1]!.admin.slots.plan([{ first: 0, last: LAST_SLOT, group: 2 }]));
   await world.until('some have moved', () => movedSlots(nodes[0]!) > 0);
   await world.settled(nodes[2]!.admin.slots.pause(true));
-  // The moving slots have arrived: all keys answer.
+  // The migrating slots have arrived, so all keys can be read.
   for (const key of KEYS) expect(await world.run(nodes[0]!, ['GET', key])).toBe('x');
   await world.pass(2000);
   const moved = movedSlots(nodes[0]!);
@@ -50,7 +50,7 @@ test('a node gives away no more bytes a second than it may', async () => {
   await world.until('all have moved', () => nodes[0]!.status.map()!.moves === undefined);
   const seconds = (world.scheduler.nowMs - startMs) / 1000;
   const totalBytes = KEYS.length * valueBytes;
-  // The last portion may go at once, as may what nothing was given for before.
+  // The last batch may be sent at once, as may data within the allowance saved up earlier.
   expect(totalBytes / seconds).toBeLessThan(2 * bytesPerSecond);
   expect(totalBytes / seconds).toBeGreaterThan(bytesPerSecond / 4);
 });

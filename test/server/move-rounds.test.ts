@@ -12,7 +12,7 @@ const KEYS = Array.from({ length: 400 }, (_, i) => `key:${i}`).filter(
 
 test('the replicas of eventual buckets have changed for many slots before the last ones move', async () => {
   const world = new NodeWorld('rounds', 4);
-  // Slots arrive faster than what a new replica has got is on its disk.
+  // Slots migrate faster than a new replica persists their data.
   world.commitLatencyMs = 1000;
   const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
   const [node] = nodes;

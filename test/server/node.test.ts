@@ -113,7 +113,7 @@ describe('a cluster', () => {
       undefined,
     ]);
     expect(world.failures.size).toBe(0);
-    // Until it is filled others answer in its place.
+    // Until it is refilled, other nodes serve its reads.
     expect(returned.status.eventual.statistics()?.filling).toBe(true);
     expect(await world.run(returned, ['DBSIZE'], { bucket: 'eventual' })).toBe(keys.length);
     expect(await world.run(first!, ['GET', 'k0'], { bucket: 'eventual', quorum: { r: 3 } })).toMatch(

@@ -1,6 +1,6 @@
 /**
- * Nodes that acknowledge writes before they are synced, and lose power. One that does comes back by itself, and nothing is lost while
- * a majority keeps power; when all do, the last writes may be, and replicas agree on what is left.
+ * Nodes that acknowledge writes before syncing them, and then lose power. A single node recovers by itself, and nothing is lost
+ * while a majority keeps power. If all lose power, the last writes may be lost, and the replicas agree on the rest.
  */
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';

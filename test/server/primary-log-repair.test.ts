@@ -21,7 +21,7 @@ const PRIMARY_BUCKET: BucketSpecification = {
   primary: { acks: 0 },
 };
 
-/** Notes what a person is told to be lost. */
+/** Records the losses that the node reports to the operator. */
 function withReports(options: StartOptions): { options: StartOptions; reports: LogFields[] } {
   const reports: LogFields[] = [];
   return {
@@ -179,8 +179,8 @@ describe('a primary whose log begins behind its state', () => {
   const options = { ...shardOf(2), checkpointIntervalMs: 300 };
 
   /**
-   * A log that is repaired while the replica is away begins behind what was damaged, when the state has that. Returns the store as it was before
-   * that.
+   * A log that is repaired while the replica is down begins after the damaged entries, if the state includes them. Returns the
+   * store as it was before that.
    */
   async function withShortLog(world: NodeWorld): Promise<SimulatedDiskContents> {
     const [node] = await world.startAll(options);

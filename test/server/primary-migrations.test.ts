@@ -51,7 +51,7 @@ function onStep(
   );
 }
 
-/** Keeps the log messages of a replica from its group, while all other logs of its node go on. Returns a function that ends this. */
+/** Blocks a replica's log messages from its group, while all other logs of its node continue. Returns a function that undoes this. */
 function isolate(victim: DataReplica): () => void {
   let isIsolated = true;
   for (const method of ['receive', 'receiveSnapshot'])
@@ -107,7 +107,7 @@ describe('an elected primary', () => {
           deposed = replica;
           mayFreeze = false;
           heal = isolate(replica);
-          // These entries take the places that the next primary gives to the write and to its own freeze.
+          // These entries take the indexes that the next primary gives to the write and to its own freeze.
           for (let count = 0; count < 20; count++) replica.proposeSlots(Buffer.alloc(0));
         },
       );

@@ -15,7 +15,7 @@ const SAFE: BucketSpecification = {
 };
 const OPTIONS: StartOptions = { buckets: [DEFAULT_BUCKET, SAFE] };
 const bucket = 'safe';
-/** Of the key `k`. */
+/** The slot of the key `k`. */
 const SLOT = slotOf(Buffer.from('k'));
 
 test('a bucket with primaries keeps each write that one replica has, whichever node fails', async () => {

@@ -1,4 +1,4 @@
-/** What a node says of its readiness, of leaders and of its log, when its cluster is not whole. */
+/** What a node reports about its readiness, leaders and log when its cluster is degraded. */
 import { describe, expect, test } from 'vitest';
 import { addressOfNode } from '../../sim/addresses.js';
 import type { Node } from '../../src/server/node.js';
@@ -65,7 +65,7 @@ async function expectIn(world: NodeWorld, node: Node, value: string): Promise<vo
       expect(await world.run(node, ['GET', `k${number}`], { bucket }), bucket).toBe(value);
 }
 
-/** What the logs of all groups hold that nodes have applied, in the order of groups and replications. */
+/** Returns the applied index of every log, in the order of groups and replications. */
 function appliedIn(nodes: readonly Node[]): number[] {
   const of = (node: Node): number[] =>
     node.status
@@ -88,7 +88,7 @@ describe('a node that was away, in a cluster with buckets of every replication',
     return { world, nodes };
   }
 
-  /** It is ready only when it has all that the others had when it came back; then the next node may go. */
+  /** Checks that a node is ready only once it has all that the others had when it returned, so that the next node can be stopped. */
   async function expectSafe(world: NodeWorld, [first, second]: readonly Node[], third: Node): Promise<void> {
     const missed = appliedIn([first!, second!]);
     await world.until('it is ready', () => third.status.ready());

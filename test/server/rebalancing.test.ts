@@ -1,11 +1,11 @@
-/** Whole nodes even out what they hold and do, when they are asked to. */
+/** Whole nodes rebalance data and load on request. */
 import { describe, expect, test } from 'vitest';
 import { slotOf } from '../../src/base/slots.js';
 import type { Node } from '../../src/server/node.js';
 import { bytes } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';
 
-/** In slots of group 1, each in another one. */
+/** Keys in distinct slots of group 1. */
 const KEYS = Array.from({ length: 200 }, (_, i) => `key:${i}`)
   .filter((key) => slotOf(bytes(key)) < 5000)
   .slice(0, 6);

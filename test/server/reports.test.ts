@@ -1,10 +1,10 @@
-/** One node asks all others for their reports. */
+/** One node requests reports from all others. */
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import type { Node } from '../../src/server/node.js';
 import { NodeWorld } from './support-nodes.js';
 
-/** Each node repeats the question and adds its name. */
+/** Each node echoes the request and adds its name. */
 async function startReporting(world: NodeWorld): Promise<readonly Node[]> {
   const nodes = await world.startAll();
   for (const { id, status } of nodes) status.reports.write = (about) => `${about} ${id}`;

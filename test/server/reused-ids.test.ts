@@ -11,7 +11,7 @@ const LOGGED: readonly BucketSpecification[] = [
   { ...DEFAULT_BUCKET, name: 'primary', replication: 'primary' },
 ];
 const ALL = [...LOGGED, EVENTUAL_BUCKET];
-/** All slots of a node go to others, and many come back: that takes long where much else is going on. */
+/** A node's slots all migrate away and many come back, which takes long on a busy machine. */
 const SLOTS_MOVE_MS = 180_000;
 const KEYS = Array.from({ length: 10 }, (_, number) => `k${number}`);
 
@@ -54,13 +54,13 @@ class Lives {
     return this.world.nodes.get(number)!;
   }
 
-  /** With the data that it has. */
+  /** Starts a node with its existing data. */
   async start(number: number, options: StartOptions = {}): Promise<void> {
     const join = Array.from({ length: this.#first }, (_, first) => addressOfNode(first));
     await this.world.start(number, { ...this.#options, ...options, join });
   }
 
-  /** With an empty disk, to join the others. */
+  /** Starts a node with an empty disk, to join the others. */
   async join(number: number, options: StartOptions = {}): Promise<void> {
     if (this.world.nodes.has(number)) this.world.crash(number, 'keep');
     this.world.failures.delete(number);

@@ -1,4 +1,4 @@
-/** What two parts of a ring have changed while they could not see each other, and what becomes of it when they do again. */
+/** Changes that two parts of a ring make during a partition, and how they merge when it heals. */
 import { describe, expect, test, vi } from 'vitest';
 import { newUser, type UserDescription } from '../../src/access/user.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
@@ -61,7 +61,7 @@ class SplitRing {
     return (await this.world.settled(node.admin.buckets.create({ ...BUCKET, name, ...changes }))).id;
   }
 
-  /** Returns the keys that were taken: some have no replica in a part. */
+  /** Returns the keys whose writes were accepted; some keys have no replica in this part. */
   async write(node: Node, bucket: string, part: string): Promise<string[]> {
     const taken: string[] = [];
     for (const key of KEYS.map((name) => `${name}-${part}`))
@@ -89,7 +89,7 @@ type BucketAction = 'write' | 'update' | 'flush' | 'drop' | 'create again';
 
 const ACTIONS: readonly BucketAction[] = ['write', 'update', 'flush', 'drop', 'create again'];
 
-/** Then the part writes the key of its name, where it has the bucket. */
+/** Performs the action. Then the part writes a key with its own name, if it still has the bucket. */
 async function act(ring: SplitRing, node: Node, name: string, action: BucketAction): Promise<void> {
   const { world } = ring;
   if (action === 'update') await world.settled(node.admin.buckets.update(name, { ttlMs: 3_600_000 }));
@@ -100,7 +100,7 @@ async function act(ring: SplitRing, node: Node, name: string, action: BucketActi
   if (action !== 'drop') expect(await world.run(node, ['SET', key, 'v'], { bucket: name })).toBe('+OK');
 }
 
-/** What a bucket has when the left part has done the one and later the right part the other; undefined: it is gone. */
+/** Returns a bucket's keys after the left part's action and then the right part's, or undefined if the bucket is gone. */
 function keysAfter(left: BucketAction, right: BucketAction): string | undefined {
   const goes = (action: BucketAction): boolean => action === 'drop' || action === 'create again';
   if ((left === 'drop' && right !== 'create again') || (right === 'drop' && left !== 'create again'))
@@ -255,7 +255,7 @@ describe('parts of a ring that see each other again', () => {
         commands: ['+@all'],
       });
     await ring.split();
-    // The numbers of the changes are others in the two parts.
+    // Makes the change numbers differ between the two parts.
     await ring.create(ring.left, 'orders');
     await set(ring.left, 'ada', { passwords: ['kept'] });
     await set(ring.left, 'eve', { enabled: false });

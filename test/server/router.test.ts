@@ -7,7 +7,7 @@ import { ErrorReply, OK, type Reply } from '../../src/store/reply.js';
 import { routerOf } from '../support/router.js';
 import { bucketOf, bytes, command, plain, type Word } from '../support/test-machine.js';
 
-/** A route that keeps what it is given, for the test to answer. */
+/** A route that records its requests, for the test to complete. */
 class HeldRoute implements Route {
   readonly requests: Request[] = [];
 
@@ -218,7 +218,7 @@ describe('where a replication has no logs yet', () => {
     fixture.routes.clear();
     const begin = async (): Promise<void> => {
       for (const [group, route] of missing) fixture.routes.set(group, route);
-      // One that comes before the others go on must not overtake them.
+      // A request that arrives before the waiting ones resume must not overtake them.
       fixture.submit('SET', 'a', '3');
       fixture.beginnings[0]!.resolve();
       await Promise.resolve();

@@ -1,4 +1,4 @@
-/** Files of sharded stores as people and their editors save them, and what a node makes of them. */
+/** Files of sharded stores as editors save them, and how a node parses them. */
 import { describe, expect, test } from 'vitest';
 import {
   decodeText,

@@ -6,7 +6,7 @@ import type { Node } from '../../src/server/node.js';
 import { bytes } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
 
-/** Of the other replications that keep a log. */
+/** Buckets of the other log-based replications. */
 const FURTHER_BUCKETS: readonly BucketSpecification[] = [
   { ...DEFAULT_BUCKET, name: 'primary', replication: 'primary' },
   { ...DEFAULT_BUCKET, name: 'mencius', replication: 'mencius' },
@@ -16,12 +16,12 @@ const OPTIONS: StartOptions = { buckets: BUCKETS };
 const NAMES = BUCKETS.map(({ name }) => name);
 
 const LAST_SLOT = 127;
-/** In the slots that move. */
+/** Keys in the slots that migrate. */
 const KEYS = Array.from({ length: 2000 }, (_, i) => `key:${i}`).filter(
   (key) => slotOf(bytes(key)) <= LAST_SLOT,
 );
 
-/** Increments keys of all buckets through these nodes without pause, and knows what they must be. */
+/** Continuously increments keys of all buckets through these nodes, and tracks their expected values. */
 class Load {
   readonly #world: NodeWorld;
   readonly #nodes: readonly Node[];
@@ -53,7 +53,7 @@ class Load {
     }
   }
 
-  /** All increments are there once, on all replicas. */
+  /** Stops the load, and checks that every increment was applied exactly once on all replicas. */
   async end(nodes: readonly Node[]): Promise<void> {
     this.#isEnding = true;
     await this.#world.settled(Promise.all(this.#clients));

@@ -14,14 +14,14 @@ import { bytes } from '../support/test-machine.js';
 import { NodeWorld } from './support-nodes.js';
 
 const LAST_SLOT = 255;
-/** They move together. */
+/** This many slots migrate in one batch. */
 const FEW_SLOTS = 64;
-/** In the slots that move. */
+/** Keys in the slots that migrate. */
 const KEYS = Array.from({ length: 2000 }, (_, i) => `key:${i}`).filter(
   (key) => slotOf(bytes(key)) <= LAST_SLOT,
 );
 
-/** Increments keys through all nodes without pause, and knows what they must be. */
+/** Continuously increments keys through all nodes, and tracks their expected values. */
 class Load {
   readonly #world: NodeWorld;
   readonly #random: SeededRandom;
@@ -30,7 +30,7 @@ class Load {
   isEnding = false;
   slowestMs = 0;
 
-  /** Default: through whichever node is there. */
+  /** The node that receives all requests. By default any running node does. */
   readonly #entrance: number | undefined;
 
   constructor(world: NodeWorld, seed: string, entrance?: number) {
@@ -134,7 +134,7 @@ describe('slots that move while the cluster serves', () => {
     const world = new NodeWorld('slots and crashes', 3);
     const nodes = await world.startAll();
     for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, '0']);
-    // The leader of the group that gives, then that of the one that gets, then no node.
+    // Crashes the source group's leader, then the target group's leader, then no node.
     for (const [round, victim] of [0, 1, undefined].entries()) {
       const to = 2 - (round % 2);
       const asked = victim === 2 ? nodes[1]! : nodes[2]!;
@@ -156,7 +156,7 @@ describe('slots that move while the cluster serves', () => {
   });
 });
 
-/** Parts of slots that are put in place before their group has the slots, on any node. */
+/** Observes, on any node, the parts of slots that are installed before their group owns the slots. */
 function watchParts(seen: () => void): () => void {
   return patchMethod(
     SlotIntake.prototype,
@@ -174,7 +174,7 @@ function nodeOf(replica: object): string {
   return self;
 }
 
-/** What happens on the way of slots, in order: who does it. Returns how to stop listening. */
+/** Calls `step` with the acting node for each step of a migration, in order. Returns a function that stops this. */
 function watchSteps(step: (node: string) => void): () => void {
   return undoAll([
     patchMethod(
@@ -248,7 +248,7 @@ describe('a node that dies while slots move', () => {
 });
 
 describe('all members of the receiving group that restart while slots move', () => {
-  /** False: there is no such step. */
+  /** Returns false when there is no such step. */
   async function restartAllAt(step: number): Promise<boolean> {
     const world = new NodeWorld(`all restart at ${step}`, 3);
     let nodes = await world.startAll();

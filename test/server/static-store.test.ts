@@ -1,4 +1,4 @@
-/** Stores whose shards stand in a file, as whole nodes on simulated machines. */
+/** Stores whose shards are listed in a file, as whole nodes on simulated machines. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { SimulatedDiskContents } from '../../sim/disk-store.js';
 import { changeLimits } from '../../sim/limits.js';
@@ -36,7 +36,7 @@ describe('a store of two shards with a replica each', () => {
       world.machines[number]!.disk.putBack(empty, { copied: true });
       world.contents[number]!.putBack(new SimulatedDiskContents());
     };
-    // A member counts from when it has heard so itself.
+    // A member counts only once it has learned of its own membership.
     const isMember = (node: Node): boolean =>
       node.status.groupStatus()[0]?.local?.voters.includes(`${node.id}@${node.status.self().incarnation}`) ===
       true;

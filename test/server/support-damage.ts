@@ -48,7 +48,7 @@ export const tailOf = (disk: SimulatedDisk, path: string): number =>
 interface LogRecord {
   readonly log: number;
   readonly kind: (typeof RecordKind)[keyof typeof RecordKind];
-  /** Of an entry. */
+  /** The index, if the record is an entry. */
   readonly index: number;
   readonly bytes: Buffer;
 }

@@ -1,4 +1,4 @@
-/** Whole nodes on simulated machines, without the simulator's faults and workloads: for tests of a node's life. */
+/** Whole nodes on simulated machines, without the simulator's faults and workloads, for tests of a node's lifecycle. */
 
 import { addressOfNode } from '../../sim/addresses.js';
 import type { DiskImage } from '../../sim/disk.js';
@@ -50,15 +50,17 @@ export interface StartOptions {
   readonly moveBytesPerSecond?: number;
   readonly quorum?: Partial<QuorumConfiguration>;
   readonly topology?: TopologyName;
-  /** Of a static store; the node is the one that they have at its address. */
+  /** The shards of a static store. The node takes the id that they list for its address. */
   readonly shards?: readonly ShardDescription[];
   /** Stores with damaged pages are rebuilt from their readable content. */
   readonly rebuildsStores?: boolean;
   readonly acceptsCopy?: boolean;
   readonly skippedCommands?: NodeDependencies['skippedCommands'];
   readonly logger?: Logger;
-  /** Ports of the node, for one that moves. Default: 7001, 8001 and 9001. */
-  /** Host where the others look for the node. Default: its machine. */
+  /**
+   * The host at which the others reach the node, by default its machine. `ports` are for a node that moves, and default to 7001,
+   * 8001 and 9001.
+   */
   readonly advertise?: string;
   readonly ports?: { readonly resp: number; readonly http: number; readonly grpc: number };
 }
@@ -67,7 +69,7 @@ export interface RunOptions {
   readonly bucket?: string;
   readonly consistency?: ReadConsistency;
   readonly quorum?: QuorumChoice;
-  /** Requests with the same one are a pipeline. */
+  /** Requests with the same client object form a pipeline. */
   readonly client?: object;
   readonly session?: SessionStamp;
 }
@@ -87,7 +89,7 @@ export const EVENTUAL_BUCKET: BucketSpecification = {
   quorum: { n: 3, r: 2, w: 2 },
 };
 
-/** Of every node. */
+/** The election timeout of every node. */
 export const ELECTION_TIMEOUT_MS = 300;
 
 function idIn(shards: readonly ShardDescription[] | undefined, address: string): string | undefined {
@@ -209,7 +211,7 @@ export class NodeWorld {
     return nodes;
   }
 
-  /** Machines of one part hear nothing of the other. */
+  /** Partitions the network between the two sets of machines. */
   separate(some: readonly number[], others: readonly number[]): void {
     for (const left of some)
       for (const right of others) {
@@ -240,7 +242,7 @@ export class NodeWorld {
     this.contents[number]!.putBack(contents);
   }
 
-  /** Lets virtual time pass until something holds. */
+  /** Advances virtual time until the condition holds. */
   async until(what: string, condition: () => boolean, withinMs = 60_000): Promise<void> {
     const deadlineMs = this.scheduler.nowMs + withinMs;
     let idle = 0;
@@ -248,7 +250,7 @@ export class NodeWorld {
       idle = this.scheduler.step() ? 0 : idle + 1;
       if (this.scheduler.nowMs > deadlineMs || idle > 100)
         throw new Error(`it did not come to pass within ${withinMs} ms that ${what}`);
-      // Promises of the nodes go on between events, and are through before time passes.
+      // Lets the nodes' promise callbacks run between events, before time advances.
       for (let turn = 0; turn < 8; turn++) await Promise.resolve();
     }
   }
@@ -269,7 +271,7 @@ export class NodeWorld {
     await this.until('time passes', () => this.scheduler.nowMs >= untilMs, ms + 1000);
   }
 
-  /** Gives a node a command; the reply comes into what this returns. */
+  /** Submits a command to a node. The returned list receives the reply. */
   submit(node: Node, words: readonly Word[], options: RunOptions = {}): readonly Reply[] {
     const replies: Reply[] = [];
     const bucket = node.data.bucketByName(options.bucket ?? 'default');
@@ -288,7 +290,7 @@ export class NodeWorld {
     return replies;
   }
 
-  /** Carries a command out at a node. */
+  /** Runs a command at a node and returns its reply. */
   async run(node: Node, words: readonly Word[], options: RunOptions = {}): Promise<unknown> {
     const replies = this.submit(node, words, options);
     await this.until(`${words.join(' ')} is answered`, () => replies.length > 0);

@@ -23,7 +23,7 @@ class Scene {
   readonly options: StartOptions;
   watcher!: Watcher;
   #watchedNode!: Node;
-  /** Of watchers that have lost their nodes. */
+  /** The changes seen by earlier watchers that lost their nodes. */
   readonly #earlier: string[] = [];
   #rounds = 0;
 
@@ -46,7 +46,7 @@ class Scene {
     return this.world.nodes.get(number)!;
   }
 
-  /** Starts to watch, or continues behind the last event. */
+  /** Starts to watch, or resumes after the last event. */
   async watchAt(number: number): Promise<void> {
     const last = this.watcher?.events.at(-1);
     const after = last === undefined ? {} : { after: toPositionText(this.#watchedNode, last) };

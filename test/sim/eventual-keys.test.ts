@@ -1,4 +1,4 @@
-/** The checker of eventual buckets: what it must refuse, and what it must let pass. */
+/** The checker of eventual buckets: the histories that it must reject, and those that it must accept. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { EventualKeys, type EventualWrite } from '../../sim/checkers/eventual-keys.js';
 

@@ -6,7 +6,7 @@ import type { Focus } from '../../sim/swarm.js';
 import { variants } from '../support/effort.js';
 import { TIMEOUT_MS } from './planted-bugs.js';
 
-/** Both bugs are found by the second. */
+/** The second seed finds both bugs. */
 const MAX_SEEDS = 20;
 
 const run = (seed: string, focus: Focus) =>

@@ -1,4 +1,4 @@
-/** Strings in pieces are whole and written once, whatever fails, and their planted bugs are caught. */
+/** Chunked strings are complete and written once under any faults, and their planted bugs are caught. */
 import { expect, it } from 'vitest';
 import { PIECE_MUTATIONS, PIECES } from '../../sim/piece-mutations.js';
 import { runSimulation } from '../../sim/run.js';

@@ -12,7 +12,7 @@ const STEPS = 8000;
 /** Where they do not, runs are longer from some seed on. */
 const SHORT_RUNS = 6;
 const LONG_STEPS = 30_000;
-/** What a bug keeps from happening is not waited for as long as elsewhere; without bugs the same runs are quicker. */
+/** A shorter timeout than usual, since a planted bug can block progress. Without bugs the same runs are quicker. */
 export const PATIENCE_MS = 20_000;
 export const TIMEOUT_MS = 600_000;
 /** Seeds within which a bug must be found; most are found by the first or second. */

@@ -1,4 +1,4 @@
-/** Whole clusters of real nodes under seeds: every promise holds, and a seed always tells the same story. */
+/** Whole clusters of real nodes under seeds: every guarantee holds, and a seed always reproduces the same run. */
 import { describe, expect, it } from 'vitest';
 import { LOCKED } from '../../sim/lock-mutations.js';
 import { ROTTEN_LOGS } from '../../sim/log-mutations.js';
@@ -35,7 +35,7 @@ const WITHOUT_EVENTUAL: Focus = {
   thinkMeanMs: 10,
 };
 
-/** What few seeds draw by themselves. */
+/** Scenarios that few seeds reach by chance. */
 const AIMED: readonly (readonly [name: string, focus: Focus])[] = [
   ['when a disk is replaced by an empty one', { wipeWithinMs: 2000, thinkMeanMs: 10 }],
   [
@@ -153,7 +153,7 @@ interface Size {
 /** Each of these seeds found its fault in a run of this size. */
 const USUAL: Size = { nodes: 5, steps: 8000 };
 
-/** Seeds that have found something. */
+/** Seeds that have found a bug. */
 const KEPT: readonly (readonly [what: string, seed: string, focus: Focus, size: Size])[] = [
   [
     'a renewal that comes after a later one',

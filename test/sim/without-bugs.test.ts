@@ -1,4 +1,4 @@
-/** Runs aimed at planted bugs hold without them. */
+/** The runs aimed at planted bugs pass without those bugs. */
 import { describe, expect, it } from 'vitest';
 import { MUTATIONS } from '../../sim/mutations.js';
 import { runSimulation } from '../../sim/run.js';

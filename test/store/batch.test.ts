@@ -225,7 +225,7 @@ test('a large value stays in its buffer, and the payload is the same', () => {
   offerRoom(value);
   const inPlace = build(value);
   expect(inPlace.buffer).toBe(value.buffer);
-  // Its room is taken: the next payload gets a copy.
+  // The value's reserved space is now in use, so the next payload gets a copy.
   const copied = build(value);
   expect(copied.buffer).not.toBe(value.buffer);
   expect(copied.equals(inPlace)).toBe(true);

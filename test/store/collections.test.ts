@@ -1,4 +1,4 @@
-/** What hashes, sets and all other collections rest on: heads under the users' keys, and elements in a hidden bucket. */
+/** The basis of all collections: metadata under the users' keys, and elements in a hidden bucket. */
 import { describe, expect, test } from 'vitest';
 import { elementsIdOf } from '../../src/base/key-places.js';
 import { SLOT_COUNT, slotOf, TOKEN_END } from '../../src/base/slots.js';

@@ -1,4 +1,4 @@
-/** Which words of a command are keys, and which slot they share. */
+/** Which arguments of a command are keys, and which slot they share. */
 import { describe, expect, test } from 'vitest';
 import { SPREAD } from '../../src/base/key-places.js';
 import { slotOf } from '../../src/base/slots.js';

@@ -280,7 +280,7 @@ describe('SCAN', () => {
     const cursor = Math.floor(tokenOf(bytes('foo')) / 4);
     expect(plain(machine.run('SCAN', cursor, 'COUNT', 10))).toEqual([String((slot + 1) * 2 ** 32), ['foo']]);
     expect(command('scan').cursorToken?.([bytes(cursor)])).toBe(cursor * 4);
-    // What follows is another group's.
+    // The next slot belongs to another group.
     expect(machine.run('SCAN', (slot + 1) * 2 ** 32)).toBe(SLOT_MOVED);
   });
 

@@ -53,7 +53,7 @@ function fromOurs(reply: Reply): unknown {
   if (reply instanceof PairsReply) return reply.pairs.flat().map((each) => fromOurs(each));
   if (reply instanceof SetReply) return reply.members.map((each) => fromOurs(each));
   if (reply instanceof DoubleReply) return `$${reply.value}`;
-  // The client knows one kind of absence.
+  // The client does not distinguish a null array from a null string.
   if (reply instanceof NullArray) return null;
   if (Array.isArray(reply)) return reply.map((member: Reply) => fromOurs(member));
   return reply;
@@ -67,7 +67,7 @@ function fromRedis(reply: RespValue): unknown {
   return reply;
 }
 
-/** Redis answers in its own order, and with its own choice. */
+/** Commands for which Redis chooses its own order or elements. */
 const UNORDERED = new Set([
   ...['keys', 'scan', 'hkeys', 'hvals', 'hgetall', 'hrandfield', 'hscan', 'smembers', 'spop', 'srandmember'],
   ...['sinter', 'sunion', 'sdiff', 'sscan', 'zscan', 'zrandmember'],
@@ -79,9 +79,12 @@ const SLACK: Readonly<Record<string, number>> = {
   expiretime: 30,
   pexpiretime: 30_000,
 };
-/** Never one word too many or too few: Redis 7.0 reads these on only when the key is there, and OBJECT HELP is each one's own. */
+/**
+ * These never get a wrong argument count: Redis 7.0 parses their arguments only if the key exists, and OBJECT HELP differs
+ * between the servers.
+ */
 const SPARED = new Set(['bitcount', 'bitpos', 'object', 'hrandfield', 'spop', 'srandmember', 'zrandmember']);
-/** Rare ones, lest nothing ever lives long. */
+/** Flushes are rare, so that keys can live long. */
 const FLUSHES = new Set(['flushdb', 'flushall']);
 
 function sorted(reply: unknown): unknown {
@@ -98,7 +101,7 @@ function withShortScores(reply: unknown): unknown {
   return text === undefined ? reply : `$${Number(text.replace('inf', 'Infinity'))}`;
 }
 
-/** Some commands look at the key before they look at all of their words. One that is wrong in both ways gets one error or the other. */
+/** Some commands check the key before they parse all arguments, so a call that is wrong in both ways may get either error. */
 function isOtherRefusal(ours: unknown, theirs: unknown): boolean {
   const [own = '', other = ''] = [ours, theirs].map((reply) => (typeof reply === 'string' ? reply : ''));
   return (
@@ -143,7 +146,7 @@ const ALL_MAKERS: Makers = {
 const INLINE_LEVEL = 2;
 /** Any keys can be used together. */
 const LIKE_ONE_REDIS = { ...bucketOf(0), slot: 5 };
-/** What concerns keys of any type. */
+/** Commands for keys of any type. */
 const GENERIC = new Set([
   ...[
     'del',
@@ -174,7 +177,7 @@ async function fill(machine: TestMachine): Promise<void> {
       await store(name, ...words);
 }
 
-/** Redis runs the pops that wait inside MULTI, where they do not. */
+/** Redis runs blocking pops inside MULTI, where they do not block. */
 async function callRedis(name: string, words: readonly Word[]): Promise<RespValue> {
   const { client } = redis;
   if (!Object.hasOwn(WAITING_MAKERS, name)) return await client.call(name, ...words);
@@ -204,13 +207,13 @@ async function compareRun(
     const { name } = definition;
     if (FLUSHES.has(name) && pick(6) !== 0) continue;
     const words = ALL_MAKERS[name]!(pick);
-    // Now and then one word too many or too few.
+    // Now and then one argument too many or too few.
     // Commands that have gained arguments at level 2 differ from Redis 7.0 in that.
     const hasGainedArguments = level > FIRST_LEVEL && definition.firstLevelArity !== undefined;
     const mishap = SPARED.has(name) || hasGainedArguments ? -1 : pick(60);
     if (mishap === 0) words.pop();
     else if (mishap === 1) words.push(one(pick, ['odd', '', Buffer.from([0, 13, 10])]));
-    // Redis counts keys that were born expired until they are read.
+    // Redis counts keys that were written already expired until they are read.
     if (name === 'dbsize') await redis.client.call('EXISTS', ...KEYS);
     // SORT of Redis 7.0 takes an `errno` that an earlier command has left for its own. Reading a score resets it.
     if (Object.hasOwn(SORT_MAKERS, name)) await redis.client.call('ZADD', 'no such key', 'XX', '1.5', 'm');

@@ -1,4 +1,4 @@
-/** Entries by which a group adopts slots in logs of version 0.2 and earlier, which had the records of the slots. */
+/** The slot import entries of logs of version 0.2 and earlier, which contained the slots' records. */
 import { ByteWriter } from '../../src/base/bytes.js';
 import { readBucket } from '../../src/store/bucket-codec.js';
 import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
@@ -9,7 +9,7 @@ import { writeSlotRecords } from '../../src/store/slots/slot-records.js';
 import type { SlotMove } from '../../src/store/slots/slot-table.js';
 import { recordsOf } from '../support/test-machine.js';
 
-/** What the group knows besides the records: of itself, and of each slot. */
+/** Returns the metadata besides the records: that of the group, and that of each slot. */
 function knownBy(machine: GroupStateMachine, slots: readonly SlotMove[]): { group: Buffer; slots: Buffer[] } {
   const entry = machine.slotMoves.encodeAdoptFetched(slots, { from: 0, index: 0, term: 0 });
   const { reader } = readSlotEntry(entry);

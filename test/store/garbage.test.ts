@@ -1,4 +1,4 @@
-/** However a large collection goes, only its own elements are discounted from the memory of its bucket, and only while they exist. */
+/** However a large collection is removed, only its own elements are discounted from its bucket's memory, and only while they exist. */
 import { expect, test } from 'vitest';
 import { slotOf } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';

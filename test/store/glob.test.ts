@@ -54,7 +54,7 @@ describe('a glob pattern', () => {
   });
 
   test('stays quick where a naive search would try every split', () => {
-    // Steps, not time: thirty stars over a long text would be beyond any patience if they multiplied.
+    // No clock is needed: thirty stars over a long text would never finish if the search were exponential.
     expect(matches(`${'a*'.repeat(30)}b`, 'a'.repeat(5000))).toBe(false);
   });
 });

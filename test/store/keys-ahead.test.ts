@@ -8,7 +8,7 @@ import { BatchBuilder } from '../../src/store/batch.js';
 import { KeysAhead, NO_TOKEN } from '../../src/store/keys-ahead.js';
 import { commandByName } from '../../src/store/registry.js';
 
-/** An engine that notes what it is told to fetch. */
+/** An engine that records prefetches. */
 class NotingEngine extends MemoryEngine {
   readonly fetched: number[][] = [];
 
@@ -84,7 +84,7 @@ describe('the keys of an entry, read ahead', () => {
     const ahead = new KeysAhead(() => undefined);
     ahead.begin(payloadOf([{ session: 'ffffffffffffffff', bucketId: 0, args: [] }]));
     expect(ahead.next()).toBe(NO_TOKEN);
-    expect(() => ahead.next()).toThrow('a command has no token');
+    expect(() => ahead.next()).toThrow('a command has no key hash');
   });
 
   test('of malformed bytes are a DecodeError', () => {

@@ -37,7 +37,7 @@ function copyOf(machine: TestMachine): TestMachine {
   return copy;
 }
 
-/** Does a transaction pass that depends on the absence of this key since then? */
+/** Returns whether a transaction passes that requires this key to have been absent since `absentSince`. */
 function passes(machine: TestMachine, key: Buffer, absentSince: number): boolean {
   const watched = [{ bucketId: 0, key, version: 0, absentSince }];
   return !(machine.run('quoin.exec', ...encodeTransaction(key, watched, [])) instanceof NullArray);

@@ -43,7 +43,7 @@ describe('a command that removes most of a collection', () => {
     ['z', ['zpopmax', 'z', SIZE - kept]],
   ];
   const TRIMS = listTrims(1);
-  /** So many elements are not inline. */
+  /** This many elements are too many to be inline. */
   const MANY = 100;
 
   test.each(listTrims(MANY))(

@@ -12,7 +12,7 @@ test('a list keeps its order when elements crowd between two others', () => {
   machine.run('rpush', 'list', 'first', 'last');
   const model = ['first', 'last'];
   for (let number = 0; number < 500; number++) {
-    // Most come to the same few places.
+    // Most insertions go to the same few positions.
     const at = random() < 0.8 ? 1 : Math.floor(random() * model.length);
     const isBefore = random() < 0.5;
     const added = String(number);

@@ -1,4 +1,4 @@
-/** Locks in the state machine of a group: the queue, leases that end, and writes under tokens. */
+/** Locks in the state machine of a group: the queue, lease expiry, and writes guarded by fencing tokens. */
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
 import { LIMITS } from '../../src/base/limits.js';
@@ -13,7 +13,7 @@ const TOGETHER: BucketDescription = { ...bucketOf(0), slot: 4321 };
 const SPREAD = bucketOf(0);
 const LEASE_MS = 1000;
 
-/** What a client learns of its place: the lock is its own, it waits, or it has lost the place. */
+/** A client's status: it holds the lock, it waits, or it has lost its queue entry. */
 type Standing = 'held' | 'waiting' | 'lost';
 
 class LockClient {
@@ -42,7 +42,7 @@ class LockClient {
     return this.machine.run('quoin.unlock', this.lock, this.token) === 1;
   }
 
-  /** False: the store has refused the write. */
+  /** Returns false if the store has rejected the write. */
   write(value: string): boolean {
     const args = ['guarded', value, -1, 'any'].map(bytes);
     const put = { bucketId: 0, definition: command('quoin.put'), args };
@@ -161,7 +161,7 @@ describe('a write under a token', () => {
         if (action === 0) client.leave();
         else if (action === 1) machine.nowMs += random.integer(2 * LEASE_MS);
         else if (action < 6) {
-          // Who has lost its place begins again, or goes on as if it had not noticed.
+          // A client that has lost its queue entry starts again, or continues as if it had not noticed.
           if (client.ask(1 + random.integer(LEASE_MS)) === 'lost' && random.chance(0.5)) client.token = 0;
         } else if (client.token > 0 && client.write(String(client.token))) {
           if (client.token < latest) expect.fail(`seed ${seed}: ${client.token} has written after ${latest}`);

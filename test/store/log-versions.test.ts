@@ -107,7 +107,7 @@ describe('versions in a log', () => {
         'hex',
       ),
     );
-    // As version 0.2 gave them: another member may have applied the entry before the update.
+    // These are the versions that 0.2 assigned, since another member may have applied the entry before the update.
     expect([versionOf(machine, 'a'), versionOf(machine, 'b')]).toEqual([20_480, 20_481]);
     machine.run('SET', 'a', 'w');
     expect([versionOf(machine, 'a'), versionOf(machine, 'b')]).toEqual([versionAt(NOW_MS + 1000), 20_481]);

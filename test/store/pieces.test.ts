@@ -1,4 +1,4 @@
-/** Strings in pieces, in the state machine: commands cannot tell them from whole ones, and no piece stays behind. */
+/** Chunked strings in the state machine: commands cannot tell them from whole ones, and no chunk is leaked. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { SeededRandom } from '../../sim/random.js';
@@ -36,10 +36,10 @@ beforeAll(() => {
 });
 afterAll(() => restoreLimits());
 
-/** A machine whose large writes go in pieces, as a router sends them. */
+/** A machine that splits large writes into chunks, as a router does. */
 class PiecedMachine extends TestMachine {
   readonly random = new SeededRandom('pieces');
-  /** Called before each request of a write in pieces; returns the request to carry out, or none to end the write there. */
+  /** Called before each request of a chunked write. Returns the request to execute, or undefined to abort the write there. */
   before: (request: Request) => Request | undefined = (request) => request;
 
   override run(name: string, ...words: Word[]): Reply {
@@ -69,7 +69,7 @@ class PiecedMachine extends TestMachine {
     return recordsOf(this.machine, SLOT).filter(({ bucketId }) => bucketId !== 0).length;
   }
 
-  /** The pieces that the heads name. */
+  /** The number of chunks that the metadata records refer to. */
   get namedCount(): number {
     const heads = recordsOf(this.machine, SLOT).filter(({ bucketId }) => bucketId === 0);
     return heads.reduce((sum, { value }) => sum + Math.ceil((piecesIn(value)?.length ?? 0) / PIECE_BYTES), 0);

@@ -34,7 +34,7 @@ describe('the commands of eventual buckets', () => {
   test('have a use that agrees with what they are', () => {
     for (const definition of ALL_COMMANDS) {
       const use = definition.inEventualBuckets;
-      // There are none.
+      // Eventual buckets have no collections.
       if (use === 'collection') continue;
       const writes = use !== 'read' && use !== 'joint-read' && use !== 'scan';
       expect(writes, definition.name).toBe(definition.isWrite);
@@ -109,7 +109,7 @@ describe('the commands of eventual buckets', () => {
     expect(written('setex k -1 v')).toContain("invalid expire time in 'setex' command");
     expect(written('quoin.put k v -2 any')).toContain('ttl is out of range');
     expect(written('quoin.put k v 0 maybe')).toContain('condition');
-    // And leave nothing behind for the next write.
+    // Rejected commands leave nothing behind for the next write.
     expect(written('set a b')).toBe('a=b until 0');
   });
 

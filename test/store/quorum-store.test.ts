@@ -32,7 +32,7 @@ const SEEN = Number.POSITIVE_INFINITY;
 describe('records of eventual buckets', () => {
   const mutation = fc.record({
     key: fc.constantFrom('a', 'b', 'c', '{s}1', '{s}2'),
-    // Different records of one version meet here, as they never should.
+    // Generates different records with the same version, which should never happen in production.
     version: fc.integer({ min: 1, max: 6 }).map((counter) => versionAgo(1000, counter)),
     what: fc.oneof(
       fc.record({
@@ -138,7 +138,7 @@ describe('records of eventual buckets', () => {
     const isFull = vi.spyOn(RecordStore.prototype, 'isFull', 'get').mockReturnValue(true);
     try {
       expect(machine.put(1, 'another', 'v', versionAgo(40))).toBe('refused');
-      // Refused for good: no newer stamp would help.
+      // The rejection is final: a newer version would not help.
       expect(machine.store.previousVersion).toBe(0);
       expect(machine.put(1, 'k', 'v', versionAgo(50))).toBe('equal');
       expect(machine.put(1, 'k', '', versionAgo(30), DELETED_MS)).toBe('applied');

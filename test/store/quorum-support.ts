@@ -62,7 +62,7 @@ export class StoreMachine {
     this.start();
   }
 
-  /** Starts a process; one that ran before is dead. Buckets are for the caller to open. */
+  /** Starts a new process, and kills the previous one. The caller must open the buckets. */
   start(): void {
     this.#diskStore?.crash();
     this.host = new EngineHost({

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ALL_COMMANDS, commandById, commandByName } from '../../src/store/registry.js';
 
-/** What stands in logs. Lines are added, never changed. */
+/** The command ids stored in logs. Lines are added, never changed. */
 const IDS = `1 get, 2 set, 3 del, 4 incr, 5 setnx, 6 setex, 7 psetex, 8 getset, 9 getdel, 10 getex, 11 mget, 12 mset,
 13 msetnx, 14 append, 15 strlen, 16 getrange, 17 substr, 18 setrange, 19 decr, 20 incrby, 21 decrby, 22 incrbyfloat,
 23 unlink, 24 exists, 25 expire, 26 pexpire, 27 expireat, 28 pexpireat, 29 ttl, 30 pttl, 31 expiretime, 32 pexpiretime,

@@ -53,7 +53,7 @@ describe('the reply codec', () => {
     const member = fc.oneof(
       anyReply,
       fc.nat(2).map((at) => long[at]!),
-      // The same place in memory, and yet another string.
+      // A different string at the same memory address.
       fc.nat(2).map((at) => long[at]!.subarray(0, LONG_STRING_BYTES)),
     );
     fc.assert(

@@ -1,4 +1,4 @@
-/** The keeper of a bucket's bounds by itself, as eventual buckets use it, and the command that stands in the log. */
+/** The enforcement of a bucket's bounds in isolation, as eventual buckets use it, and the command that is logged for it. */
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
 import { slotOf, tokenOf } from '../../src/base/slots.js';
@@ -86,7 +86,7 @@ describe('the keeper of a bound of memory', () => {
     expect(removed.slice(0, 100)).toEqual(Array.from({ length: 100 }, (_, i) => `expired${i}`));
     expect(removed.slice(100).every((name) => name.startsWith('k'))).toBe(true);
     expect(has(engine, 'deleted0') && !has(engine, 'expired99')).toBe(true);
-    // The next search begins with the living.
+    // The next search begins with the live keys.
     let first = '';
     keeper.coldest(1, true, (key) => {
       first = key.toString();

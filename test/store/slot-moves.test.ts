@@ -31,7 +31,7 @@ describe('a slot that moves', () => {
     const giver = new TestMachine();
     const taker = new TestMachine({ slots: [] });
     giver.run('INCR', 'k');
-    // The client has the answer: nothing but that is remembered of the first command.
+    // The client has acknowledged the first command's reply, so only that fact is remembered.
     giver.run('SET', 'elsewhere', 'v');
     giver.apply(encodeFreeze([MOVE]));
     taker.apply(encodeAdopt(giver.machine, [MOVE]));

@@ -29,7 +29,7 @@ class Content {
     this.#part = Buffer.concat(writer.takeParts());
   }
 
-  /** Puts it in place where the slot is missing. False: it is too old. */
+  /** Installs the content on a replica that lacks the slot. Returns false if it is too old. */
   giveTo({ machine, log }: TestMachine): boolean {
     machine.installSlotPart(SLOT, new ByteReader(this.#part));
     const isUseful = machine.slotRepairs.complete(SLOT, this.#index, this.#history);

@@ -36,8 +36,8 @@ function heldSections({ engines }: TestMachine, count: number): number[] {
 }
 
 /**
- * Writes some steps while the slot is copied; returns what the copy has, and what the slot had when the stream was fixed. `sections`: the receiver had
- * nearly the same, and says so.
+ * Runs write steps while the slot is copied. Returns the copy's content, and the slot's content when the stream was fixed. With
+ * `sections`, the target already has nearly the same content, and reports it.
  */
 function copyDuring(
   steps: readonly (readonly Word[])[],
@@ -126,7 +126,7 @@ describe('a slot that is copied in parts while commands change it', () => {
     target.machine.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
   }
 
-  /** The log of the other replica comes to where this bucket is opened. */
+  /** Advances the other replica's log to the entry that opens this bucket. */
   function openBehind(target: TestMachine, source: TestMachine, bucketId: number): void {
     target.machine.setSlotReflects(SLOT, source.index);
     target.bucketId = bucketId;

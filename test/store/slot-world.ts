@@ -42,7 +42,7 @@ const GROUP_SLOTS = Math.ceil(SLOT_COUNT / GROUPS.length);
 
 const firstOwnerOf = (slot: number): number => 1 + Math.floor(slot / GROUP_SLOTS);
 
-/** A state that is on its way, as of entry `base`. */
+/** A snapshot in transfer, as of entry `base`. */
 interface Installing {
   readonly base: number;
   readonly held: Fingerprints;
@@ -50,12 +50,12 @@ interface Installing {
   readonly left: Set<number>;
 }
 
-/** A piece of a slot that waits until the log has come as far. */
+/** A chunk of a slot that waits until the log has reached its index. */
 interface Piece {
   readonly index: number;
   readonly buckets: readonly BucketDescription[];
   readonly part: Buffer | undefined;
-  /** With the last piece. */
+  /** Set on the last chunk. */
   readonly state: SlotState | undefined;
 }
 
@@ -188,9 +188,9 @@ interface Movement {
   readonly slots: readonly SlotMove[];
   readonly from: number;
   readonly to: number;
-  /** `giving`, `bringing` and `frozen` are the ways of earlier versions, whose logs have the records. */
+  /** `giving`, `bringing` and `frozen` are phases of earlier versions, whose logs contain the records. */
   phase: 'fetching' | 'giving' | 'bringing' | 'frozen' | 'adopted' | 'done';
-  /** Of a slot that moves in parts: how far the present leader of the giver is. */
+  /** For a slot that migrates in parts: the progress of the source's current leader. */
   given:
     | { readonly by: GroupStateMachine; readonly stream: SlotStream; readonly id: number; parts: number }
     | undefined;
@@ -200,7 +200,7 @@ interface Movement {
   readonly transfers: Map<string, Transfer>;
 }
 
-/** A slot that a member of the next group gets while the present one serves it. */
+/** A slot that a member of the target group receives while the source group still serves it. */
 interface Transfer {
   readonly giver: Replica;
   readonly from: GroupStateMachine;
@@ -221,7 +221,7 @@ class SlotWorld {
   readonly proposed: { readonly group: number; readonly payload: Buffer }[] = [];
   readonly #windows = new Map<string, Increment[]>();
   readonly #sequences = new Map<string, number>();
-  /** What the increments of each key were answered. */
+  /** The replies to the increments of each key. */
   readonly answers = new Map<string, number[]>();
   readonly #versions = new Map<string, number>();
   #move = 0;
@@ -287,7 +287,7 @@ class SlotWorld {
     const group = this.random.pick(GROUPS);
     const replicas = MEMBERS[group]!.map((node) => this.#replica(group, node));
     if (replicas.some(({ isMissing, machine }) => isMissing || machine.missingSlots.size > 0)) return;
-    // A crash would take a copy back: then no replica might have the slot.
+    // A crash would undo a copy, and then no replica might have the slot.
     if (this.nodes.some(({ checkpoint }) => checkpoint?.notes.get(group)?.lacksSlots)) return;
     const { machine } = this.random.pick(replicas);
     const held = SLOTS.filter((slot) => machine.slotTable.isHeld(slot));
@@ -434,7 +434,7 @@ class SlotWorld {
   #request(): void {
     const tag = this.random.pick(TAGS);
     const slot = slotOf(bytes(tag));
-    // A router counts its requests for each group; what moves keeps its number.
+    // A router numbers its requests for each group, and a request keeps its number when its slot migrates.
     const home = this.owners.get(slot)!;
     const session = `${this.random.integer(2)}`.padStart(15, '7') + String(home);
     let window = this.#windows.get(session);
@@ -491,7 +491,7 @@ class SlotWorld {
     this.#propose(group, builder.take(this.#timeMs));
   }
 
-  /** What a leader does from time to time. */
+  /** Removes expired and leftover records, as a leader does periodically. */
   #removeLeftOvers(group: number): number {
     const { machine } = this.#leader(group);
     const builder = new BatchBuilder();
@@ -504,7 +504,7 @@ class SlotWorld {
     return found;
   }
 
-  /** A version never comes again for another value. */
+  /** Checks that a version is never reused for another value. */
   #checkVersion(group: number, bucketId: number, key: string): void {
     const reply = this.#isHash(key)
       ? [this.#read(group, bucketId, 'hget', key, FIELD), this.#read(group, bucketId, 'quoin.version', key)]
@@ -552,7 +552,7 @@ class SlotWorld {
       this.movements.push({ ...begun, phase: 'fetching' });
       return;
     }
-    // One at a time arrives in each group.
+    // Each group imports only one slot in parts at a time.
     const isTaking = this.movements.some(
       ({ phase, ...other }) => other.to === to && (phase === 'giving' || phase === 'bringing'),
     );
@@ -564,7 +564,7 @@ class SlotWorld {
     this.movements.push({ ...begun, phase: 'frozen' });
   }
 
-  /** One member of the next group gets more of the slots, or the group adopts them. */
+  /** One member of the target group receives more of the slots, or the group imports them. */
   #goOnFetching(movement: Movement): void {
     const { from, to, slots, kept } = movement;
     const node = this.random.pick(MEMBERS[to]!);
@@ -736,7 +736,7 @@ class SlotWorld {
 
   #install(replica: Replica): void {
     const sender = this.#leader(replica.group);
-    // A group that is getting a slot in parts gives no state.
+    // A group that is receiving a slot in parts sends no snapshot.
     if (sender.machine.slotArrivals.current !== undefined) return;
     if (sender.applied <= replica.applied && !replica.isMissing) return;
     replica.isMissing = true;
@@ -769,7 +769,7 @@ class SlotWorld {
       }
   }
 
-  /** Ends all that is in flight, and looks whether everything is right. */
+  /** Completes all work in flight, and checks the result. */
   finish(): void {
     for (let i = 0; i < 300; i++) this.#goOnInstalling();
     for (let steps = 0; this.movements.some(({ phase }) => phase !== 'done'); steps++) {
@@ -839,7 +839,7 @@ class SlotWorld {
   }
 }
 
-/** What is wrong after a run, if anything is. */
+/** Runs one seed, and returns the problem found, if any. */
 export function problemOf(
   seed: string,
   options: { losesSlots?: boolean; hasHashes?: boolean } = {},

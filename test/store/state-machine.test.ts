@@ -323,7 +323,7 @@ describe('expiry', () => {
     builder.addControl(0, command('GET'), [bytes('k')]);
     expect(machine.apply(builder.take(machine.nowMs))).toEqual([null]);
     expect(machine.run('DBSIZE')).toBe(1);
-    // A write that meets the key does.
+    // A write that touches the key does remove it.
     expect(machine.run('DEL', 'k')).toBe(0);
     expect(machine.run('DBSIZE')).toBe(0);
   });
@@ -373,7 +373,7 @@ describe('expiry', () => {
 });
 
 describe('a snapshot', () => {
-  /** Copies the head now and each slot later, as a leader does who goes on applying meanwhile. */
+  /** Copies the metadata now and each slot later, like a leader that keeps applying meanwhile. */
   function copyWhileApplying(log: readonly Entry[], headAt: number, slotAt: (slot: number) => number) {
     const source = new TestMachine({ engine: () => new MemoryEngine(), buckets: [bucketOf(0)] });
     const target = new TestMachine({ engine: () => new MemoryEngine(), buckets: [] });

@@ -102,7 +102,7 @@ describe('a transaction over a key that was absent', () => {
     const later = watch(machine);
     const copies = [restarted(machine), restarted(machine)] as const;
     expect([machine, copies[0]].map((one) => passes(one, position))).toEqual([false, false]);
-    // What came and went before is no change; nor is a restart.
+    // A key that was created and deleted before WATCH is no change, and neither is a restart.
     expect([machine, copies[1]].map((one) => passes(one, later))).toEqual([true, true]);
   });
 

@@ -10,7 +10,7 @@ test('a log entry tells what its command has written, where that depends on noth
     ['set', 'k v', 'v'],
     ['mset', 'a b k v', 'v'],
     ['quoin.put', 'k v 0 any', 'v'],
-    // It would go again one day.
+    // This value would expire.
     ['set', 'k v EX 9', undefined],
     ['set', 'k v NX', undefined],
     ['append', 'k v', undefined],

@@ -1,6 +1,6 @@
 /**
- * The package as its users have it: built, and imported by its name. Applications that must be blocked, killed or come to
- * their end by themselves run as processes of their own.
+ * The package as its users get it: built, and imported by its name. Applications that must be blocked, be killed or exit by
+ * themselves run as separate processes.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ import { waitFor } from '../../bench/support/wait.js';
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 export const PATIENCE_MS = 240_000;
 
-// Through variables: the compiler must not need the build that it makes.
+// The names are in variables, so that the compiler does not need the build that it produces.
 const PACKAGE = 'quoin';
 const CLIENT = 'quoin/client';
 export const quoin = (await import(PACKAGE)) as typeof import('../../src/index.js');
@@ -39,7 +39,7 @@ export function run(
   return runNode(['--input-type=module', '-e', code], { directory: ROOT, environment });
 }
 
-/** The program's exit code; it must come to its end by itself. */
+/** Resolves with the program's exit code; it must exit by itself. */
 export function end(program: RunningProcess): Promise<number | null | undefined> {
   let code: number | null | undefined;
   void program.exited.then((exitCode) => {

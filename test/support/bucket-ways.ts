@@ -1,6 +1,6 @@
 /**
- * The ways to a bucket, each over the same three fake nodes: HTTP alone, the Redis protocol, a proxy, and an embedded node. What a handle
- * promises holds for all of them (`test/client/conformance.test.ts`).
+ * The transports to a bucket, each over the same three fake nodes: HTTP only, the Redis protocol, a proxy, and an embedded node.
+ * A handle's guarantees hold for all of them (`test/client/conformance.test.ts`).
  */
 import { startHttpServer } from '../../src/api/http/index.js';
 import { StoreRequest } from '../../src/api/resp/pending.js';

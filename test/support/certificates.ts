@@ -49,7 +49,7 @@ export class TestAuthority {
     };
   }
 
-  /** Of a node: named as its id, as other tools make them. */
+  /** Returns a node's files, with a certificate named after its id, as other tools issue them. */
   node(id: string): IssuedFiles {
     return this.files(id, { names: [id, 'localhost', '127.0.0.1', '::1'] });
   }

@@ -2,7 +2,7 @@
 import type { Clock } from '../../src/env/env.js';
 import { ClusterTime } from '../../src/protocol/time/cluster-time.js';
 
-/** The time of a node that is a cluster by itself: its wall clock's at the start, then monotonic. */
+/** The time of a single-node cluster: its wall clock at the start, then monotonic. */
 export function lonelyTime(clock: Pick<Clock, 'wallMs' | 'monotonicMs'>): ClusterTime {
   const nowMs = clock.monotonicMs();
   const time = new ClusterTime('n1', '1111111111111111', clock.wallMs(), nowMs);

@@ -1,6 +1,6 @@
 /**
- * Runs before all tests: compiles the sources for them, file by file. Through the test runner's own loader, which makes a call of
- * each use of an import, simulations take up to half as long again.
+ * Runs before all tests and compiles the sources, file by file. The test runner's own loader turns each use of an import into a
+ * call, which makes simulations up to 50 % slower.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,7 +11,7 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
 export const COMPILED = join(ROOT, 'node_modules', '.cache', 'quoin-tested');
 
-/** Puts each file in its place as a whole: another run of the tests may be reading the one that it replaces. */
+/** Replaces each file atomically, since another test run may be reading it. */
 export function replaceFiles(files: readonly Pick<OutputFile, 'path' | 'contents'>[]): void {
   for (const { path, contents } of files) {
     const written = `${path}.${process.pid}`;
@@ -34,7 +34,7 @@ export async function setup(): Promise<void> {
     logLevel: 'warning',
     write: false,
   });
-  // The command line tells its version.
+  // The command line reads its version from this file.
   const manifest = {
     path: join(COMPILED, 'package.json'),
     contents: readFileSync(join(ROOT, 'package.json')),

@@ -10,7 +10,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 
 export interface ConsoleExample {
-  /** Of the command, counted from 1. */
+  /** The command's line number, counted from 1. */
   readonly line: number;
   /** The heading above it. */
   readonly section: string;
@@ -20,7 +20,10 @@ export interface ConsoleExample {
 }
 
 const SOON = /\s+# soon$/;
-/** Between two tries of what takes no time; else twice as long as it takes, so that what is waited for has the processors. */
+/**
+ * The minimum pause between two tries. A slow command pauses twice as long as it took, which leaves the processors to the awaited
+ * work.
+ */
 const RETRY_MS = 100;
 
 export function consoleExamples(document: string): ConsoleExample[] {
@@ -45,7 +48,7 @@ export function consoleExamples(document: string): ConsoleExample[] {
   return examples;
 }
 
-/** Is this what was expected? */
+/** Returns whether the output matches the expected lines. */
 export function printsAsExpected(expected: readonly string[], printed: readonly string[]): boolean {
   return matches(expected.filter(isNoDuration), printed.filter(isNoDuration));
 }
@@ -95,7 +98,7 @@ export class ConsoleShell {
     const end = `--- end of command ${++this.#commands} ---`;
     const deadline = performance.now() + timeoutMs;
     this.#output = '';
-    // What reads its input must not read the commands to come.
+    // A command that reads its input must not consume the following commands.
     this.#write(`{ ${command}\n} < /dev/null; echo; echo '${end}'`);
     while (!this.#output.includes(`${end}\n`)) {
       if (performance.now() > deadline || this.#shell.exitCode !== null)
@@ -107,7 +110,7 @@ export class ConsoleShell {
     return printed === '' ? [] : printed.split('\n');
   }
 
-  /** Runs an example; the lines that it printed at last. */
+  /** Runs an example, and returns the output of its last attempt. */
   async runExample({ command, expected, soon }: ConsoleExample, timeoutMs: number): Promise<string[]> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {

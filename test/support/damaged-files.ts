@@ -1,6 +1,6 @@
 /**
- * What disks do to the files of three nodes, running or not: bytes change here and there, but no record on every node. Records of the stores fall to
- * the nodes by their tokens, entries of the log by their numbers.
+ * Disk corruption for the files of three nodes, running or not: scattered bytes change, but no record on every node. Store
+ * records are assigned to nodes by key hash, and log entries by number.
  */
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ const ALL_SLOTS = { fromSlot: 0, toSlot: SLOT_COUNT };
 
 type IsChosen = (token: number) => boolean;
 
-/** Changes what falls to this node. `bytesEach`: in each table. Returns how many bytes have changed. */
+/** Damages this node's share, `bytesEach` bytes in each table. Returns the number of changed bytes. */
 export function damageFiles(
   dataDirectory: string,
   node: number,
@@ -38,7 +38,7 @@ export function damageFiles(
   return changed;
 }
 
-/** Writes what has changed and nothing else: the node may go on with this file. */
+/** Writes only the changed bytes, since the node may still be using this file. */
 function change(path: string, spoil: (bytes: Buffer) => number): number {
   const before = readFileSync(path);
   const bytes = Buffer.from(before);

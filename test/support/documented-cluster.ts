@@ -1,4 +1,4 @@
-/** A cluster on which the examples of a document run as they stand: its ports are others than those in the text. */
+/** A cluster on which a document's examples run as written, except that its ports differ from those in the text. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { QuoinCluster } from '../../bench/support/quoin-cluster.js';
 import { type ConsoleExample, ConsoleShell, printsAsExpected } from './console-examples.js';
 
-/** Room for a base port that ends in 1 behind any that is found free, and for nodes that are added. */
+/** Enough ports to round any free base port up to one that ends in 1, and to add nodes. */
 const NODES_ASKED_FOR = 14;
 
 export class DocumentedCluster {
@@ -92,7 +92,7 @@ export class DocumentedCluster {
     this.#hasFailed = false;
   }
 
-  /** What the nodes that the examples started again have said. */
+  /** Returns the logs of the nodes that the examples have restarted. */
   #logs(): string {
     return readdirSync(this.directory)
       .filter((name) => name.endsWith('.log'))

@@ -9,7 +9,7 @@ export function elementCount({ engines }: TestMachine, bucketId = 0): number {
   return engines.engines.get(elementsIdOf(bucketId))?.keyCount() ?? 0;
 }
 
-/** Removes elements of the current bucket behind the back of their collections. */
+/** Removes elements of the current bucket without updating their collections. */
 export function loseElements(
   { engines, bucketId }: TestMachine,
   isLost: (key: Buffer, value: Buffer) => boolean,
@@ -23,7 +23,7 @@ export function loseElements(
   for (const [token, key] of lost) engine?.remove(token, key);
 }
 
-/** What a leader does from time to time. Returns how many entries it took. */
+/** Removes expired and leftover records, as a leader does periodically. Returns the number of entries that this took. */
 export function removeLeftOvers(store: TestMachine): number {
   for (let entries = 0; ; entries++) {
     const builder = new BatchBuilder();

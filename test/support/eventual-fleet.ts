@@ -1,4 +1,4 @@
-/** A fleet of real processes with one eventual bucket, and what its nodes tell of their copies. */
+/** A fleet of real processes with one eventual bucket, and helpers that query the state of its replicas. */
 import { rmSync } from 'node:fs';
 import { waitFor } from '../../bench/support/wait.js';
 import { type Fleet, type FleetOptions, PATIENCE_MS } from './fleet.js';
@@ -10,7 +10,7 @@ const COMPARE_EVERY_MS = 200;
 export const EVENTUAL = 'eventual';
 
 export interface EventualFleetOptions {
-  /** Of the buckets; one named `eventual` unless said otherwise. */
+  /** The bucket names; by default one bucket named `eventual`. */
   readonly names?: readonly string[];
   /** Keys of each bucket beside name and replication. */
   readonly bucket?: Readonly<Record<string, unknown>>;
@@ -79,14 +79,14 @@ export async function untilFilled(fleet: Fleet, id: string): Promise<void> {
   );
 }
 
-/** Resolves once this has been so for `durationMs`, by this process's clock. */
+/** Resolves once `durationMs` has passed since `sinceMs`, by this process's clock. */
 export async function untilElapsed(what: string, sinceMs: number, durationMs: number): Promise<void> {
   await waitFor(what, durationMs + PATIENCE_MS, () =>
     performance.now() - sinceMs >= durationMs ? true : undefined,
   );
 }
 
-/** Takes a dead node's disk. */
+/** Deletes a dead node's data directory. */
 export function wipe(fleet: Fleet, id: string): void {
   rmSync(fleet.node(id).dataDirectory, { recursive: true });
 }

@@ -11,7 +11,7 @@ import { waitFor } from '../../bench/support/wait.js';
 import { type Fleet, PATIENCE_MS, portOf } from './fleet.js';
 import { connectRealClient, type RealClient, textOf, within } from './real-clients.js';
 
-/** Longer than the server takes to give a request up. */
+/** Longer than the server's request timeout. */
 const ANSWER_TIMEOUT_MS = 20_000;
 const RECONNECT_MS = 50;
 /** Pause between the writes of a lane while no test waits for any: nodes that start have the same processors. */
@@ -89,7 +89,7 @@ export class EventualLoad {
     await Promise.all(this.#connections);
   }
 
-  /** For a person. */
+  /** Returns a human-readable summary. */
   summary(): string {
     const failures = [...this.#failures].map(([message, count]) => `${count} x ${message}`).join('; ');
     return `${this.acknowledged} acknowledged on ${this.keys.size} keys; ${failures}`;
@@ -108,9 +108,7 @@ export class EventualLoad {
     return new Map([...this.keys].map(([key, { attempted }]) => [key, attempted]));
   }
 
-  /**
-   * What a node answers for every key when `r` replicas must agree (1: what it holds itself). The counts, 0 for absent.
-   */
+  /** Reads every key through a node with read quorum `r` (1 reads its local copy). Returns the counts, with 0 for an absent key. */
   async readAll(node: string, r: number): Promise<Map<string, number>> {
     const client = await connectRealClient('ioredis', portOf(this.#fleet.node(node).resp));
     try {
@@ -184,7 +182,7 @@ export class EventualLoad {
         state.acknowledged = count;
         this.acknowledged++;
       } catch (error) {
-        // A refusal or an unknown outcome: the server is still there, perhaps.
+        // After a rejection or an unknown outcome the server may still be running.
         if (
           !(error instanceof Error) ||
           !/^(CLUSTERDOWN|UNKNOWN|TRYAGAIN|OVERLOADED|LOADING)/.test(error.message)

@@ -113,7 +113,7 @@ export function exampleOverview({ nodes: count, down = [], movingSlots = 0 }: Ex
 const STEP_MS = 5000;
 const STEPS = 719;
 
-/** An hour with waves, and some chance that is the same each time. */
+/** An hour of periodic load with deterministic noise. */
 export function exampleRates({ nodes: count, down = [] }: ExampleOptions, nowMs: number): Rates {
   const toMs = Math.floor(nowMs / STEP_MS) * STEP_MS;
   const series = (mean: number, wave: number, noise: number): number[] =>

@@ -28,7 +28,7 @@ interface Waiting {
 
 export class FakeChanges {
   readonly feed: ChangeFeed;
-  /** True: nobody is told of changes, nor that there are none. */
+  /** While true, watchers get neither changes nor empty responses. */
   isCut = false;
   readonly #host: Host;
   readonly #buckets = new Map<number, WatchedBucket>();
@@ -86,7 +86,7 @@ export class FakeChanges {
     for (const bucket of this.#buckets.values()) bucket.tick();
   }
 
-  /** Answers what can be answered. */
+  /** Responds to the waiting requests that are due. */
   look(): void {
     if (this.isCut) return;
     const nowMs = performance.now();

@@ -298,7 +298,6 @@ interface FakeNodeOptions {
   readonly nodes?: readonly NodeDescription[];
 }
 
-/** A `NodeServer` that answers at once. Its public fields are for tests to change. */
 export class FakeNode implements NodeServer {
   readonly id: string;
   readonly version = VERSION;

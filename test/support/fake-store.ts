@@ -37,7 +37,7 @@ import { TestEngines } from './reference-engine.js';
 const GROUP_SIZE = 3;
 const EVERY_SLOT = new Uint8Array(SLOT_COUNT).fill(1);
 
-/** What eventual buckets refuse. */
+/** Returns whether a request is a read-modify-write, which eventual buckets reject. */
 function readsBeforeItWrites({ definition, args }: Request): boolean {
   if (definition.name === 'quoin.put') return args[3]?.toString() !== 'any';
   return definition.inEventualBuckets === 'read-modify-write';

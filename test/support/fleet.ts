@@ -14,9 +14,9 @@ import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { formatAddress, splitAddress } from '../../src/base/address.js';
 
-/** Longer than anything may take on a machine that has other things to do. */
+/** Longer than anything may take on a busy machine. */
 export const PATIENCE_MS = 240_000;
-/** Time between two questions to a node, which shares the processors with the test. */
+/** The interval between two polls of a node, which shares the processors with the test. */
 const ASK_EVERY_MS = 100;
 const OUTPUT_KEPT_BYTES = 256 * 1024;
 
@@ -25,7 +25,7 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** One life of the command `quoin`. */
+/** One process of the command `quoin`. */
 export class QuoinProcess {
   readonly pid: number;
   readonly exited: Promise<Exit>;
@@ -47,7 +47,7 @@ export class QuoinProcess {
     });
     this.exited = new Promise((resolve, reject) => {
       this.#child.once('error', reject);
-      // Not 'exit': by 'close' all it has said is here.
+      // Uses 'close' instead of 'exit', because by then all output has arrived.
       this.#child.once('close', (code, signal) => {
         this.exit = { code, signal };
         resolve(this.exit);
@@ -63,7 +63,7 @@ export class QuoinProcess {
     if (this.alive) process.kill(this.pid, signal);
   }
 
-  /** How it ended; rejects when it has not within the time. */
+  /** Resolves with the exit status; rejects if the process does not exit in time. */
   async end(timeoutMs = PATIENCE_MS): Promise<Exit> {
     return await waitFor(`process ${this.pid} to end`, timeoutMs, () => this.exit);
   }
@@ -94,11 +94,11 @@ export interface FleetOptions {
   readonly host?: string;
   /** Where HTTP servers listen instead, though the nodes report `host`. */
   readonly httpHost?: string;
-  /** Where nodes listen for Redis clients and for each other instead: at `host` are proxies then, which the test opens. */
+  /** The address at which nodes listen for Redis clients and peers instead of `host`, where the test then opens proxies. */
   readonly hostBehindProxies?: string;
 }
 
-/** A node's part in a group, as `GET /v1/cluster?digests=yes` tells of it. */
+/** A node's view of a group, as `GET /v1/cluster?digests=yes` reports it. */
 export interface GroupView {
   readonly id: number;
   readonly members: readonly string[];
@@ -205,7 +205,7 @@ export class Fleet {
     return found;
   }
 
-  /** Does the node keep logs alone? */
+  /** Returns whether the node is a log node. */
   isLogNode(id: string): boolean {
     return this.#options.roles?.[id]?.includes('log') === true;
   }
@@ -226,7 +226,7 @@ export class Fleet {
     return process;
   }
 
-  /** The node's present or last process. */
+  /** Returns the node's current or last process. */
   process(id: string): QuoinProcess {
     const found = this.#processes.get(id);
     if (found === undefined) throw new Error(`node ${id} was never started`);
@@ -297,7 +297,7 @@ export class Fleet {
     return groups.map((list) => list.map(({ local }) => local?.term));
   }
 
-  /** What every process of the fleet has said, for error messages. */
+  /** Returns the output of every process of the fleet, for error messages. */
   output(): string {
     return this.#everStarted
       .map(({ id, process }) => `--- ${id}, pid ${process.pid}\n${process.stdout}${process.stderr}`)

@@ -1,21 +1,21 @@
 /**
- * A program for a host of its own (`hosts.ts`): writes ever new keys to a cluster, and says how many it has written, until its standard
- * input ends. Then it reads all of them, and says what is not as it was acknowledged. Its arguments are the nodes' URLs.
+ * A program for a separate host (`hosts.ts`). It writes new keys to a cluster and reports their number until its standard input
+ * ends. Then it reads them all, and reports those that differ from what was acknowledged. Its arguments are the nodes' URLs.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '../../src/client/index.js';
 
 const WRITERS = 4;
-/** Between the writes of a writer: five nodes share the processors with it. */
+/** The pause between a writer's writes, since five nodes share the processors with it. */
 const PAUSE_MS = 5;
 const SAID_EVERY_MS = 50;
 const READ_AT_ONCE = 100;
 
-/** What it says: a line of JSON each time. */
+/** The program's report, printed as one line of JSON each time. */
 export interface LoadNews {
   readonly writes: number;
   readonly slowestMs: number;
-  /** What writers and readers were told that went wrong. */
+  /** The errors that writers and readers received. */
   readonly failures: readonly string[];
   /** Present at the end: keys that do not hold what was written. */
   readonly wrong?: readonly string[];

@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
 import { promisify } from 'node:util';
 
-/** It keeps a namespace, and ends with its standard input: so nothing outlives the test. */
+/** A process that holds a namespace open and exits when its standard input ends, so that nothing outlives the test. */
 const HOLDER = ['sh', '-c', 'echo ready; exec cat'];
 type Holder = ChildProcessByStdio<Writable, Readable, null>;
 

@@ -5,7 +5,7 @@ import { type PeerHandlers, PeerHub } from '../../src/peers/peer-hub.js';
 import type { NodeId } from '../../src/protocol/log-core.js';
 import { describeNode } from './fake-node.js';
 
-/** What a node of a cluster without a map says of itself. */
+/** Returns the hello of a node that has no cluster map. */
 export function helloOf(id: NodeId, changes: Partial<Hello> = {}): Hello {
   return {
     clusterName: 'test',

@@ -1,4 +1,4 @@
-/** Quoin as a project gets it: what the tests of its installation share. They need npm's registry. */
+/** Shared helpers of the installation tests. They need npm's registry. */
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,9 +14,9 @@ export interface Manifest {
   readonly devDependencies: Readonly<Record<string, string>>;
 }
 
-/** What a command prints that runs in a directory. */
+/** Runs a command in a directory and returns its output. */
 export async function runIn(directory: string, command: string, ...args: readonly string[]): Promise<string> {
-  // npm's variables of `npm test` would speak of this checkout to the npm that runs here.
+  // The variables that `npm test` sets would point the nested npm at this checkout.
   const environment = Object.entries(process.env).filter(([name]) => !/^npm_/i.test(name));
   const options = { cwd: directory, env: Object.fromEntries(environment), maxBuffer: MAX_OUTPUT_BYTES };
   return (await promisify(execFile)(command, [...args], options)).stdout;

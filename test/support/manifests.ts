@@ -7,7 +7,7 @@ import { ROOT } from '../../bench/support/checkout.js';
 /** One node, as a manifest starts it. */
 export interface NodeCommand {
   readonly id: string;
-  /** After `quoin`. */
+  /** The arguments after `quoin`. */
   readonly words: readonly string[];
   /** Content of the file that `--config` names; undefined: the operator writes it. */
   readonly configuration: string | undefined;

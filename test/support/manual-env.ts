@@ -1,6 +1,6 @@
 /**
- * An outside world that moves only when a test says so: time stands still, deferred callbacks and timers wait, links open,
- * carry and close as told. For tests of single parts; whole replicas are tested on the simulator's machines.
+ * An environment that changes only when a test drives it: time stands still, deferred callbacks and timers wait, and links open,
+ * deliver and close on request. It is for tests of single components; whole replicas are tested on the simulator's machines.
  */
 
 import { SimulatedDisk } from '../../sim/disk.js';
@@ -70,14 +70,14 @@ export class ManualClock implements Clock {
       .sort((left, right) => left - right);
   }
 
-  /** Runs one turn's deferred callbacks. */
+  /** Runs the deferred callbacks of one event loop iteration. */
   turn(): void {
     const callbacks = this.#deferred;
     this.#deferred = [];
     for (const callback of callbacks) callback();
   }
 
-  /** Runs turns until nothing is deferred. */
+  /** Runs iterations until nothing is deferred. */
   run(): void {
     while (this.#deferred.length > 0) this.turn();
   }
@@ -100,15 +100,15 @@ export class ManualClock implements Clock {
   }
 }
 
-/** One end of a link, in a test's hand. */
+/** One end of a link, controlled by the test. */
 export class ManualLink implements Link {
   readonly remoteAddress: string;
   readonly events: LinkEvents;
   /** What the owner has sent. */
   readonly sent: Buffer[] = [];
-  /** True: the owner has closed it. */
+  /** Whether the owner has closed it. */
   closed = false;
-  /** Whom the certificate at the other end names; undefined: there are no certificates. */
+  /** The names in the peer's certificate, or undefined without TLS. */
   names: readonly string[] | undefined;
   /** Frames that `send` takes before it asks the sender to wait. */
   room = Number.POSITIVE_INFINITY;

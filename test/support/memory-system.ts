@@ -78,12 +78,12 @@ export class MemorySystem {
     const { pid } = this.node(id);
     process.kill(pid, 'SIGKILL');
     await waitFor(`node ${id} to be gone`, PATIENCE_MS, () => {
-      // Its parent says so once it has buried it.
+      // The parent reports this once it has reaped the process.
       return this.#up.stderr.includes(`node ${id} (pid ${pid}) died`) ? true : undefined;
     });
   }
 
-  /** Starts a node that was killed with the command that `up` has told a person to use; resolves when it serves. */
+  /** Restarts a killed node with the command that `up` has printed; resolves when it serves. */
   async startAgain(id: string): Promise<void> {
     const { http } = this.node(id);
     const told = new RegExp(`node ${id} .* Bring it back with: npx quoin (.+)`).exec(this.#up.stderr)?.[1];
@@ -110,7 +110,7 @@ export class MemorySystem {
     );
   }
 
-  /** Carries a command out that is about this system, as `cluster add`. */
+  /** Runs a command that concerns this system, such as `cluster add`. */
   async quoin(...words: readonly string[]): Promise<void> {
     const command = new QuoinProcess(words);
     const { code } = await command.end();

@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest';
 
-/** What decides nothing is compared as always. */
+/** Undefined falls back to the usual comparison. */
 type Verdict = boolean | undefined;
 
 function areEqualBytes(one: unknown, other: unknown): Verdict {

@@ -19,13 +19,13 @@ import { slotOf } from '../../src/base/slots.js';
 import { type Fleet, type GroupView, PATIENCE_MS, portOf } from './fleet.js';
 import { type ClientKind, connectRealClient, type RealClient, textOf, within } from './real-clients.js';
 
-/** Longer than the server takes to give a request up. */
+/** Longer than the server's request timeout. */
 const ANSWER_TIMEOUT_MS = 20_000;
 const KEYS_PER_ROUND = 36;
 const CONNECTIONS_PER_NODE = 4;
 /** Mean pause of a worker between two operations: nodes and clients share few processors. */
 const PAUSE_MS = 10;
-/** Error words whose codes are definite: the request had no effect. */
+/** Error prefixes that mean that the request had no effect. */
 const DEFINITE_WORDS = new Set(['CLUSTERDOWN', 'TRYAGAIN', 'LOADING', 'OVERLOADED']);
 
 const WORDS: Readonly<Partial<Record<OperationKind, (key: string, argument: string) => string[]>>> = {
@@ -79,7 +79,7 @@ export class RecordedLoad {
   readonly #fleet: Fleet;
   readonly #random: SeededRandom;
   readonly #workers: Promise<void>[] = [];
-  /** Answered writes so far, by group: what shows that writes flow. */
+  /** The number of acknowledged writes of each group, which shows that writes make progress. */
   readonly #answered = new Map<number, number>();
   readonly #groupOfSlot = new Uint16Array(16384);
   /** Errors of the outcome-unknown kind, counted, for messages. */
@@ -126,7 +126,7 @@ export class RecordedLoad {
     });
   }
 
-  /** Resolves once `count` more operations have been asked for, answered or not. */
+  /** Resolves once `count` more operations have been started, whether or not they have completed. */
   async untilAsked(count: number): Promise<void> {
     const before = this.history.operations.length;
     await waitFor(`${count} more operations asked for`, PATIENCE_MS, () =>
@@ -172,7 +172,7 @@ export class RecordedLoad {
     await this.#compareReplicas([...keys, ...this.#writes.keys()]);
   }
 
-  /** For a person: how much was asked, and what came of it. */
+  /** Returns a human-readable summary of the operations and their outcomes. */
   summary(): string {
     const outcomes = { ok: 0, failed: 0, maybe: 0 };
     for (const { outcome } of this.history.operations) outcomes[outcome]++;
@@ -196,7 +196,7 @@ export class RecordedLoad {
       groups.map(({ id, local }) => ({ id, appliedIndex: local?.appliedIndex, digest: local?.digest }));
     const holding = views.filter((_, index) => !this.#fleet.isLogNode(this.#fleet.nodes[index]!.id));
     for (const view of holding) expect(digests(view)).toEqual(digests(holding[0] ?? []));
-    // The digest tells of what a replica has applied; this, of what it really holds.
+    // The digest covers what a replica has applied; this checks what it really holds.
     for (let at = 0; at < keys.length; at += 200) {
       const some = keys.slice(at, at + 200);
       const held = await Promise.all(
@@ -231,7 +231,7 @@ export class RecordedLoad {
       try {
         client = await connectRealClient(kind, portOf(node.resp));
       } catch {
-        // Nothing was asked yet. Half of the workers wait for their node to come back, the others go elsewhere.
+        // No request was sent yet. Half of the workers wait for their node to return, and the others move to another node.
         if (connection >= 2) home++;
         await delay(50);
         continue;
@@ -270,7 +270,7 @@ export class RecordedLoad {
     }
   }
 
-  /** What failed without a definite answer ends this connection; a read may have failed as it likes, it changed nothing. */
+  /** An error with an unknown outcome ends this connection. A read counts as failed after any error, since it changed nothing. */
   #failed(operation: OpenOperation, kind: OperationKind, error: unknown): boolean {
     const failure = failureOf(error);
     if (failure === 'not-a-number') {

@@ -16,7 +16,7 @@ export function installedVersions(): Readonly<Record<string, string>> {
 
 export interface ListedPackage {
   readonly name: string;
-  /** Its first numbers. */
+  /** The leading numbers of its version. */
   readonly version: string;
   /** Where the keys of its bucket must live. */
   readonly keys: 'together' | 'spread';

@@ -51,7 +51,7 @@ import { bucketOf, bytes, command, plain, type Word } from './test-machine.js';
 const GROUP = 1;
 const TICK_MS = 20;
 
-/** A request as a test holds it: what became of it stands in `outcome`. */
+/** A test's request, whose result is in `outcome`. */
 export class TestRequest implements PendingRequest {
   readonly definition: PendingRequest['definition'];
   readonly bucketId: number;
@@ -59,7 +59,7 @@ export class TestRequest implements PendingRequest {
   readonly stamp: PendingRequest['stamp'];
   readonly throughLog: boolean;
   done = false;
-  /** The replies and refusals that came: there must never be more than one. */
+  /** The replies and rejections received. There must never be more than one. */
   readonly outcomes: unknown[] = [];
 
   constructor(
@@ -258,7 +258,7 @@ export class Member {
   /** The buckets of the map as this member knows it. */
   readonly buckets = new Map<number, BucketDescription>([[0, bucketOf(0)]]);
   nextBucketId = 100;
-  /** Checkpoints that its lives have made durable. */
+  /** The number of checkpoints that its processes have made durable. */
   commits = 0;
   mayApply = true;
   readonly #world: ReplicaWorld;
@@ -344,11 +344,11 @@ export class ReplicaWorld {
   commitLatencyMs: number;
   /** For slots that move. */
   map: ClusterMap | undefined;
-  /** What leaders have said to those of other groups. */
+  /** The messages that leaders have sent to leaders of other groups. */
   readonly slotQuestions: Buffer[] = [];
-  /** Whatever no replica may do: broken invariants, failed logs. */
+  /** Fatal errors of replicas: broken invariants and failed logs. */
   readonly failures: unknown[] = [];
-  /** False: the message is lost. */
+  /** Return false to drop the message. */
   filter: (message: SeenMessage) => boolean = () => true;
   seen: (message: SeenMessage) => void = () => {};
   #sequence = 0;
@@ -389,7 +389,7 @@ export class ReplicaWorld {
     return this.members.filter(({ up }) => up);
   }
 
-  /** Lets virtual time pass until something holds. */
+  /** Advances virtual time until the condition holds. */
   until(what: string, condition: () => boolean, withinMs = 60_000): void {
     const deadlineMs = this.scheduler.nowMs + withinMs;
     while (!condition()) {
@@ -421,7 +421,7 @@ export class ReplicaWorld {
     return new TestRequest(words, { session: '00000000000000aa', sequence, acknowledgedBelow: 0 }, options);
   }
 
-  /** Carries a command out at the leader, and waits for its answer. */
+  /** Runs a command at the leader, and waits for its reply. */
   run(...words: Word[]): unknown {
     const request = this.request(words);
     for (;;) {
@@ -434,7 +434,7 @@ export class ReplicaWorld {
     }
   }
 
-  /** All running members have applied the same, and hold the same. */
+  /** Waits until all running members have applied the same entries, and checks that their contents are equal. */
   agree(): void {
     const first = this.running[0]!;
     this.until('all have applied the same', () => {

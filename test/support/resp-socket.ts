@@ -127,7 +127,7 @@ export class RespSocket {
   #received: Buffer = Buffer.alloc(0);
   /** Arrived since `#received` was last put together. */
   #chunks: Buffer[] = [];
-  /** Of `#received` and `#chunks` together. */
+  /** The total size of `#received` and `#chunks`. */
   #receivedBytes = 0;
   #closed = false;
   #wake: (() => void) | undefined;
@@ -176,7 +176,7 @@ export class RespSocket {
     this.write(encodeCommand(...words));
   }
 
-  /** Waits until `ready` answers something. */
+  /** Waits until `ready` returns a value. */
   async #until<T>(ready: () => T | undefined, what: string): Promise<T> {
     const deadline = performance.now() + DEADLINE_MS;
     for (;;) {
@@ -214,7 +214,7 @@ export class RespSocket {
     }, 'a reply').then(({ value }) => value);
   }
 
-  /** The first of the bytes that were received, which are not any more. */
+  /** Removes and returns the first of the received bytes. */
   #take(sizeBytes: number): Buffer {
     const taken = this.received.subarray(0, sizeBytes);
     this.#received = this.#received.subarray(sizeBytes);

@@ -15,9 +15,9 @@ export interface SmallDisk {
   readonly directory: string;
   /** Runs a command under the limit; empty where the file system itself is small. */
   readonly wrapper: readonly string[];
-  /** Leaves no room at all. Without rights to mount the limit alone bounds the files. */
+  /** Leaves no free space. Without the right to mount, only the file size limit applies. */
   fill(): void;
-  /** Makes room for the process with this id, which goes on. */
+  /** Frees space for the running process with this id. */
   grow(pid: number): Promise<void>;
   remove(): Promise<void>;
 }

@@ -42,7 +42,7 @@ export interface SteadyOptions {
 type Unary = (request: object, done: (error: unknown, reply: { readonly value: Buffer }) => void) => void;
 
 interface Client {
-  /** It uses these in turn. */
+  /** The client uses these buckets in rotation. */
   readonly buckets: readonly string[];
   write(bucket: string, key: string, value: string): Promise<unknown>;
   read(bucket: string, key: string): Promise<string | null | undefined>;

@@ -122,7 +122,7 @@ export class TestMachine {
   }
 }
 
-/** What other replicas get of a slot. */
+/** Returns the records that other replicas receive for a slot. */
 export function recordsOf(machine: GroupStateMachine, slot: number): MovedRecord[] {
   const writer = new PartsWriter();
   machine.streamSlot(slot).write(writer, Number.POSITIVE_INFINITY);
@@ -137,7 +137,7 @@ export function recordsOf(machine: GroupStateMachine, slot: number): MovedRecord
   return records;
 }
 
-/** Gives them to another machine. */
+/** Copies a slot's records to another machine. */
 export function copySlot(from: GroupStateMachine, to: GroupStateMachine, slot: number): void {
   for (const { bucketId, key, value, version, expiresAtMs } of recordsOf(from, slot))
     to.installRecord(bucketId, key, value, version, expiresAtMs);

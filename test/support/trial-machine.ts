@@ -18,7 +18,7 @@ import { bucketOf, bytes, command, TestMachine, type Word } from './test-machine
 
 const SESSION = 'fedcba9876543210';
 
-/** Returns the words of `EVAL source 1 key args...` as they reach the store. */
+/** Returns the arguments of `EVAL source 1 key args...` as they reach the store. */
 export function evalWords(source: string, key: Word, ...args: readonly Word[]): [string, ...Word[]] {
   const hash = createHash('sha1').update(source, 'latin1').digest('hex');
   const call = {
@@ -72,7 +72,7 @@ export class TrialMachine extends TestMachine {
     return trial;
   }
 
-  /** Returns an entry whose guard names the present state. */
+  /** Returns an entry whose guard names the current state. */
   encode(commands: readonly LoggedCommand[]): Buffer {
     const builder = new BatchBuilder();
     builder.addControl(0, quoinGuard, [integerText(this.machine.lastChange.version)]);

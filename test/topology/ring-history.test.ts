@@ -69,7 +69,7 @@ function anyChange(random: SeededRandom): MapChange {
   ]);
 }
 
-/** Asked of the ring's first node, unless another one is named. */
+/** Requests a change at the ring's first node, unless another one is named. */
 function withChange(
   map: ClusterMap,
   id: string,
@@ -82,7 +82,7 @@ function withChange(
 
 const sent = (map: ClusterMap): ClusterMap => decodeMap(encodeMap(map));
 
-/** As nodes do it: changes alone, and the whole map where other ones came before them. */
+/** Syncs a map as nodes do: only the changes, or the whole map if other changes preceded them. */
 function told(map: ClusterMap, other: ClusterMap): ClusterMap {
   const changes = encodeChanges(other, knownChanges(map));
   return changes === undefined ? merged(map, sent(other)) : withChangesOf(map, changes);
@@ -103,7 +103,7 @@ test('nodes that have heard of each other have the same map, in whatever order t
       : random.pick([told, merged])(before, sent(maps[other]!));
     const isSame = digestOfHistory(maps[one]) === digestOfHistory(before);
     if (!isSame) expect(maps[one].epoch).toBeGreaterThan(before.epoch);
-    // A number means one name for good, on all nodes.
+    // A bucket number always refers to the same name, on all nodes.
     for (const [number, { name }] of bucketsByNumber(maps[one])) {
       if (!names.has(number)) names.set(number, name);
       if (names.get(number) !== name) expect.fail(`${number} is ${names.get(number)} and ${name}`);
@@ -178,7 +178,7 @@ test('what nodes report to have counts no more when others have changed the ring
   }
 });
 
-/** As versions up to 0.2.0 stored a map: changes are as they were asked for. */
+/** Returns a map as versions up to 0.2.0 stored it, with the changes as they were requested. */
 function storedBefore(changes: readonly MapChange[], part: string): ClusterMap {
   let map = FIRST;
   const made: unknown[] = [];
@@ -209,7 +209,7 @@ test('buckets of a ring that an earlier version has stopped keep their numbers, 
   expect([stored, opened].map(numbersIn)).toEqual([numbers, numbers]);
   expect(digestOfHistory(opened)).toBe(digestOfHistory(stored));
   expect(withIdentities(opened)).toBe(opened);
-  // One that was away then.
+  // A change from a node that was down at the time.
   const late = withChange(FIRST, '0', create('late'), false, 'n2').map;
   const both = [merged(opened, sent(late)), merged(late, sent(opened))];
   for (const map of both) expect(numbersIn(map)).toMatchObject(numbers);
@@ -265,7 +265,7 @@ test('a user is what its latest change has made it, also behind changes of the s
   const ada = ({ users }: ClusterMap): unknown => users!.find(({ name }) => name === 'ada');
   const before = setUser(FIRST, 'made', 'n1', { enabled: true, keys: ['~*'] });
   const left = setUser(before, 'left', 'n1', { keys: ['~app:*'] });
-  // Switched off and on again there: the other part has nothing against it.
+  // The user is disabled and enabled again in the right part, which does not conflict with the left part.
   const right = setUser(setUser(before, 'off', 'n3', { enabled: false }), 'on', 'n3', { enabled: true });
   const both = [merged(left, sent(right)), merged(right, sent(left))];
   for (const map of both) expect(ada(map)).toMatchObject({ enabled: true, keys: ['~app:*'] });

@@ -113,7 +113,7 @@ export class AccessControl {
   readonly #listeners = new Set<ChangeListener>();
   readonly #pace = new LoginPace();
   readonly denials = new DenialLog();
-  /** Undefined: administrative changes are not recorded. */
+  /** The audit log, or undefined if administrative changes are not recorded. */
   readonly audit: AuditLog | undefined;
   readonly #localLogin: LocalLogin | undefined;
   readonly #localAdministrator = new Account({ ...OPEN_USER, name: LOCAL_ADMINISTRATOR });

@@ -55,7 +55,7 @@ export class LocalLogin {
     }
   }
 
-  /** `from`: `host:port` of the client. */
+  /** Returns whether the password is this node's local one and the client at `from` (`host:port`) is on this machine. */
   admits(password: string | Buffer, from: string): boolean {
     const given = Buffer.from(String(password), 'hex');
     return (
@@ -78,7 +78,7 @@ export function readLocalAccess(directory: string): LocalAccess {
     if ((cause as NodeJS.ErrnoException).code === 'ENOENT') throw noNodeIn(directory, cause);
     throw new QuoinError('USAGE', `--data-dir: ${asError(cause).message}`, {
       cause,
-      remedy: 'Give the command as the user that runs the node.',
+      remedy: 'Run the command as the user that runs the node.',
     });
   }
 }

@@ -58,7 +58,7 @@ class HashTurns {
   #wait(from: string): Promise<void> {
     const line = this.#waiting.get(from) ?? [];
     if (line.length >= LIMITS.maxWaitingLogins || this.#waiting.size >= LIMITS.maxWaitingAddresses)
-      throw new QuoinError('OVERLOADED', 'too many logins from this address wait to be checked');
+      throw new QuoinError('OVERLOADED', 'too many logins from this address are waiting to be checked');
     return new Promise((resolve) => {
       this.#waiting.set(from, [...line, resolve]);
     });
@@ -93,7 +93,7 @@ function hash(digest: string, salt: Buffer, cost: HashCost): Promise<Buffer> {
   });
 }
 
-/** `salt`: given when several nodes must compute the same hash. */
+/** Hashes a password digest for storage. Pass `salt` when several nodes must compute the same hash. */
 export async function storePassword(digest: string, salt: Buffer = randomBytes(SALT_BYTES)): Promise<string> {
   const key = await turns.run('', () => hash(digest, salt, COST));
   const { cost, blockSize, parallelization } = COST;
@@ -107,7 +107,7 @@ export async function storePassword(digest: string, salt: Buffer = randomBytes(S
   ].join('$');
 }
 
-/** `from`: the address of the client. */
+/** Returns whether a password digest matches a stored hash. `from` is the address of the client. */
 export async function isPassword(digest: string, stored: string, from: string): Promise<boolean> {
   const [, cost, blockSize, parallelization, salt = '', expected = ''] = PASSWORD_HASH.exec(stored) ?? [];
   if (!isStoredPassword(stored)) return false;

@@ -102,9 +102,9 @@ async function batch(gateway: GrpcGateway, request: BatchRequest): Promise<Batch
   const calls = operations.map((operation, index) => {
     const call = singleCallOf(gateway, operation, bucket.name);
     if (call.bucket !== bucket)
-      throw new QuoinError('WRONG_ARGUMENTS', `operation ${index} names another bucket than its batch`);
+      throw new QuoinError('WRONG_ARGUMENTS', `operation ${index} names a different bucket than its batch`);
     if (call.token !== undefined)
-      throw new QuoinError('WRONG_ARGUMENTS', 'a batch has one token, beside its operations');
+      throw new QuoinError('WRONG_ARGUMENTS', 'set the token on the batch, not on its operations');
     return call;
   });
   if (calls.length === 0) return { results: [] };

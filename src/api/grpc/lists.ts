@@ -37,7 +37,7 @@ export async function scan(
   const prefix = bytesOf(request.prefix);
   let cursor = request.cursor || undefined;
   if (cursor !== undefined && !isListCursor(cursor))
-    throw new QuoinError('WRONG_ARGUMENTS', 'cursor must be one that a reply to Scan had');
+    throw new QuoinError('WRONG_ARGUMENTS', 'cursor must come from a previous Scan reply');
   do {
     const page = await readKeyPage(gateway, bucket, { cursor, prefix, limit: PAGE_KEYS }, { consistency });
     guard.check();

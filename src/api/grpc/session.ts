@@ -29,7 +29,7 @@ const SESSION = /^(?!0{16})[0-9A-Fa-f]{16}$/;
 /** The size of a result without its value. */
 const RESULT_BYTES = 64;
 const TOO_MUCH_HELD: Result = {
-  error: errorMessageOf(new QuoinError('OVERLOADED', 'too many answers wait for this client to read them')),
+  error: errorMessageOf(new QuoinError('OVERLOADED', 'too many replies are waiting for this client to read them')),
 };
 
 /** A request that is still waiting for the results of some of its operations. */

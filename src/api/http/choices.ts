@@ -10,11 +10,11 @@ import type { Query } from './url.js';
 
 export const CONSISTENCY = {
   consistency: oneOf(['linearizable', 'follower', 'stale']),
-  maxStaleness: about(DURATION, 'With `consistency=stale`: how old the answer may be.'),
+  maxStaleness: about(DURATION, 'The maximum age of the data, with `consistency=stale`.'),
 };
-export const R = { r: about(COUNT, 'In eventual buckets: replicas that must answer.') };
-export const W = { w: about(COUNT, 'In eventual buckets: replicas that must have it.') };
-export const TOKEN = { token: about(COUNT, 'Of a lock: writes only while the token holds it.') };
+export const R = { r: about(COUNT, 'The number of replicas that must respond, in eventual buckets.') };
+export const W = { w: about(COUNT, 'The number of replicas that must acknowledge the write, in eventual buckets.') };
+export const TOKEN = { token: about(COUNT, 'Fencing token: the write fails unless the token still holds its lock.') };
 
 /** Parses the fencing token of a write from `?token=`. */
 export function tokenOf(query: Query): number | undefined {
@@ -22,7 +22,7 @@ export function tokenOf(query: Query): number | undefined {
   const token = parseCount(text) ?? 0;
   if (text === undefined) return undefined;
   if (token > 0) return token;
-  throw new QuoinError('WRONG_ARGUMENTS', 'token must be the number that a lock has given out');
+  throw new QuoinError('WRONG_ARGUMENTS', 'token must be a fencing token issued by a lock');
 }
 
 function maxStalenessOf(query: Query): number | undefined {

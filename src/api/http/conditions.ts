@@ -9,12 +9,12 @@ import type { Condition } from '../../store/condition.js';
 import type { SessionStamp } from '../../store/types.js';
 import { about, COUNT, TEXT } from './schemas.js';
 
-export const IF_MATCH = { 'If-Match': about(TEXT, 'Only this version, or with `*` only a key that exists.') };
+export const IF_MATCH = { 'If-Match': about(TEXT, 'The version that the key must have. `*` requires only that the key exists.') };
 export const SESSION = {
-  'Quoin-Session': about(TEXT, '16 hex digits of your choice: what is sent again happens once.'),
-  'Quoin-Sequence': about(COUNT, 'The number of the request in its session, from 1 on.'),
-  'Quoin-Acknowledged-Below': about(COUNT, 'Answers before this one have arrived.'),
-  'Quoin-Version': about(COUNT, 'In eventual buckets: makes a repeat the same write.'),
+  'Quoin-Session': about(TEXT, 'A session id of your choice, 16 hex digits. A retried request is applied once.'),
+  'Quoin-Sequence': about(COUNT, 'The sequence number of the request in its session, starting at 1.'),
+  'Quoin-Acknowledged-Below': about(COUNT, 'The client has received the responses to all lower sequence numbers.'),
+  'Quoin-Version': about(COUNT, 'The version of the write in an eventual bucket, which makes a retry idempotent.'),
 };
 
 export function entityTag(version: number | bigint): string {
@@ -41,7 +41,7 @@ export function writeCondition(headers: IncomingHttpHeaders): Condition {
   if (ifMatch !== undefined) return conditionOfMatch(ifMatch);
   if (ifNoneMatch === undefined) return 'any';
   if (ifNoneMatch === '*') return 'absent';
-  throw new QuoinError('WRONG_ARGUMENTS', 'a write takes no If-None-Match but *');
+  throw new QuoinError('WRONG_ARGUMENTS', 'If-None-Match must be * in a write');
 }
 
 /** Returns whether the If-None-Match header of a read matches this version. */

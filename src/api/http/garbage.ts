@@ -28,12 +28,12 @@ export function refuseGarbage(error: Error & { readonly code?: string }, socket:
 /** Answers CONNECT, which this server does not support. */
 export function refuseTunnel(socket: Socket): void {
   socket.on('error', () => undefined);
-  answerLast(socket, problemOf('METHOD_NOT_ALLOWED', 'CONNECT is not supported: this is no tunnel'));
+  answerLast(socket, problemOf('METHOD_NOT_ALLOWED', 'CONNECT is not supported: this server is not a proxy'));
 }
 
 /** Answers a connection without TLS or without the required certificate. */
 export function refuseInsecure(socket: Socket, reason: string): void {
-  const remedy = 'Use https:// and, where the node wants one, a certificate of its authority.';
+  const remedy = 'Use https:// and, if the node requires one, a client certificate signed by its authority.';
   answerLast(socket, problemOf('PROTOCOL_ERROR', reason, 400, remedy));
 }
 

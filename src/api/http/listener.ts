@@ -62,7 +62,7 @@ export interface ListenerOptions {
   readonly places?: ConnectionPlaces | undefined;
   /** Counts all connections. Default: they are not counted. */
   readonly traffic?: ConnectionCounter | undefined;
-  /** Default: connections are not encrypted. */
+  /** The TLS setup. Without it, connections are not encrypted. */
   readonly security?: ConnectionSecurity | undefined;
   /** Returns the maximum size of request headers on this connection. Defaults to the server's option. */
   readonly headerBytesOf?: (socket: Socket) => number;

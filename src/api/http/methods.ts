@@ -22,7 +22,7 @@ export function refusesOtherMethods(server: FastifyInstance): () => void {
         reply.header('allow', allow);
         return sendProblem(
           reply,
-          problemOf('METHOD_NOT_ALLOWED', `${request.method} is not for this path; there is ${allow}`),
+          problemOf('METHOD_NOT_ALLOWED', `${request.method} is not allowed for this path; use ${allow}`),
         );
       };
       // Reject in a hook, so that the body is not read.

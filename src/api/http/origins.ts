@@ -87,7 +87,7 @@ export function refuseForeignName(
   const name = URL.canParse(`http://${text}`) ? new URL(`http://${text}`).hostname.replace(/\.$/, '') : '';
   if (name === '' || name.startsWith('[') || isIP(name) !== 0 || PRIVATE_NAME.test(name)) return;
   if (hosts.includes(name) || name === hostname().toLowerCase() || isKnown(name)) return;
-  throw new QuoinError('CROSS_ORIGIN', `this node does not know itself as ${name}`, {
+  throw new QuoinError('CROSS_ORIGIN', `${name} is not a known host name of this node`, {
     remedy: 'When browsers reach it by this name, list it in security.hosts.',
   });
 }

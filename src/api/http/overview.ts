@@ -167,7 +167,7 @@ export class ClusterOverview {
     return answer;
   }
 
-  /** The reports of all nodes that answer, this one first. */
+  /** Returns the reports of all nodes that respond, this node's first. */
   async #ask(question: Question): Promise<ReadonlyMap<NodeId, JsonObject>> {
     const { node } = this.#gateway;
     const answers = await node.status.reports.ask(JSON.stringify(question));

@@ -12,11 +12,11 @@ import { about, FLAG } from './schemas.js';
 import { originForm } from './url.js';
 
 export const REDIRECT = {
-  redirect: about(FLAG, 'Answer with the address of the node that leads the key.'),
+  redirect: about(FLAG, 'Redirect to the leader for the key instead of forwarding the request.'),
 };
 export const ELSEWHERE: Answer = {
   description: 'With `redirect=true`: another node leads the key.',
-  headers: { Location: 'The same at that node.' },
+  headers: { Location: 'The URL of the same request on that node.' },
 };
 const PARAMETER = /([?&])redirect=[^&]*(&|$)/;
 

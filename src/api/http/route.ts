@@ -57,7 +57,7 @@ export interface HttpGateway extends Gateway {
   readonly closing: AbortSignal;
   /** The node's Redis-protocol server, for the console and the slow log. */
   readonly resp?: Pick<RunningRespServer, 'run' | 'slowLog'> | undefined;
-  /** Undefined: connections are not encrypted. */
+  /** The TLS state, or undefined if connections are not encrypted. */
   readonly security?: Pick<ConnectionSecurity, 'expiresAtMs'> | undefined;
 }
 

@@ -83,15 +83,15 @@ const ADDRESSES = { id: TEXT, resp: TEXT, http: TEXT, grpc: TEXT };
 
 export const SCHEMAS: Readonly<Record<string, Schema>> = {
   Problem: {
-    description: 'Every failure (RFC 9457).',
+    description: 'The body of every error response (RFC 9457).',
     ...objectOf({
       type: TEXT,
       title: TEXT,
       status: COUNT,
       detail: TEXT,
       code: oneOf(Object.keys(ERRORS)),
-      definite: { ...FLAG, description: 'False: the request may have happened.' },
-      retriable: { ...FLAG, description: 'True: the same request may succeed later.' },
+      definite: { ...FLAG, description: 'If false, the request may have taken effect.' },
+      retriable: { ...FLAG, description: 'If true, the same request may succeed later.' },
       remedy: TEXT,
     }),
   },
@@ -101,20 +101,20 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
   },
   Keys: objectOf({
     keys: listOf(named('Bytes')),
-    cursor: { ...orNull(TEXT), description: 'For the next page; null: this is the last one.' },
+    cursor: { ...orNull(TEXT), description: 'The cursor for the next page, or null on the last page.' },
   }),
   ChangedKeys: objectOf({
     keys: listOf(objectOf({ key: named('Bytes'), version: COUNT })),
-    position: about(TEXT, 'For the next question.'),
-    complete: about(FLAG, 'The answers so far have everything that was acknowledged before the question.'),
+    position: about(TEXT, 'The position to send with the next request.'),
+    complete: about(FLAG, 'Whether the responses so far cover every write acknowledged before this request.'),
     reset: about(
       FLAG,
-      'Earlier changes are not known any more: forget all keys, and ask without a position.',
+      'Earlier changes are no longer available: drop all cached keys and poll without a position.',
     ),
   }),
   Entries: objectOf({
     entries: listOf(objectOf({ key: named('Bytes'), 'value?': named('Bytes'), version: VERSION })),
-    cursor: { ...orNull(TEXT), description: 'For the next page; null: this is the last one.' },
+    cursor: { ...orNull(TEXT), description: 'The cursor for the next page, or null on the last page.' },
   }),
   Operation: {
     oneOf: [
@@ -156,7 +156,7 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
     recognizesRepeats: FLAG,
     engine: TEXT,
     keys: oneOf(KEY_PLACES),
-    'slot?': about(SLOT, 'Of all keys, when they live together.'),
+    'slot?': about(SLOT, 'The slot of all keys, if they live together.'),
     ttl: DURATION,
     ttlMs: COUNT,
     ...EVENTUAL_POLICY,

@@ -42,7 +42,7 @@ export interface HttpServerOptions extends ListenerOptions {
     readonly maxConnections?: number;
     readonly idleTimeoutMs?: number;
   };
-  /** Default: the server makes its own. */
+  /** Without it, the server creates its own. */
   readonly access?: AccessControl;
   /** Warnings for the operator. */
   readonly warnings?: () => readonly string[];
@@ -60,7 +60,7 @@ export interface HttpServer {
 
 /** Limit for bodies that are not values, such as descriptions of buckets. */
 const MAX_ADMIN_BODY_BYTES = 64 * 1024;
-/** Room for the longest key, percent-encoded, and for other headers. */
+/** Large enough for the longest key, percent-encoded, and for other headers. */
 const MAX_HEADER_BYTES = 4 * LIMITS.maxKeyBytes;
 /** A whole request must arrive within this time. */
 const RECEIVE_TIMEOUT_MS = 300_000;

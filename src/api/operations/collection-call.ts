@@ -58,10 +58,10 @@ function findDefinition(name: Buffer | undefined): CommandDefinition {
 
 export function checkWordCount(count: number): void {
   if (count > LIMITS.maxArguments)
-    throw new QuoinError('REQUEST_TOO_LARGE', `a command has at most ${LIMITS.maxArguments} words`);
+    throw new QuoinError('REQUEST_TOO_LARGE', `a command has at most ${LIMITS.maxArguments} arguments`);
 }
 
-/** Validates everything except the user's rights. `words` holds the command name and its arguments. Throws `QuoinError`. */
+/** Validates everything except the user's rights. `argv` holds the command name and its arguments. Throws `QuoinError`. */
 export function parseCollectionCall(
   words: readonly Buffer[],
   { bucket, token, limits }: CollectionTarget,

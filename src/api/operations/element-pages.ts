@@ -89,7 +89,7 @@ const toElements = (reply: PlainReply | undefined): Element[] =>
 
 function parseIndex(cursor = '0'): number {
   if (!/^\d{1,15}$/.test(cursor))
-    throw new QuoinError('WRONG_ARGUMENTS', 'cursor must be one that a former page gave');
+    throw new QuoinError('WRONG_ARGUMENTS', 'cursor must come from a previous page');
   return Number(cursor);
 }
 

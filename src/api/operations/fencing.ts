@@ -15,7 +15,7 @@ export function checkFencingSupport(bucket: BucketDescription): ErrorReply | und
   if (placesOf(bucket).areTogether) return undefined;
   return ErrorReply.of(
     'NOT_SUPPORTED',
-    `bucket '${bucket.name}' cannot check the token of a lock with a write, because its keys do not live together`,
+    `bucket '${bucket.name}' cannot check a fencing token with a write, because its keys do not live together`,
   );
 }
 

@@ -139,5 +139,5 @@ export function checkValue({ maxValueBytes }: EntryLimits, value: Buffer): Buffe
 }
 
 export function unexpectedReply(command: string): QuoinError {
-  return new QuoinError('INTERNAL', `${command} gave a reply of an unexpected shape`);
+  return new QuoinError('INTERNAL', `${command} returned a reply of an unexpected shape`);
 }

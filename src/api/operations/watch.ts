@@ -101,7 +101,7 @@ export class EventStream {
 
 /** Returns the error for a watch that did not begin before its timeout. */
 export function createNotBegunError(): QuoinError {
-  return new QuoinError('NO_LEADER', 'some groups did not say in time what they have changed');
+  return new QuoinError('NO_LEADER', 'some groups did not report their changes in time');
 }
 
 /** Waits for one batch of changes, for clients that poll. The first response only reports the position at which the watch begins. */

@@ -23,10 +23,10 @@ import { lower } from './words.js';
 export const STAMP_WORDS = 5;
 const SESSION = /^(?!0{16})[0-9a-f]{16}$/;
 const BAD_STAMP = invalidArgument(
-  'STAMP needs a session of 16 lower-case hex digits, a sequence from 1 on, the lowest one without an answer, and a version or 0',
+  'STAMP needs a session of 16 lower-case hex digits, a sequence from 1 on, the lowest one without a reply, and a version or 0',
 );
 
-export const BAD_TOKEN = invalidArgument('TOKEN must be the number that a lock has given out');
+export const BAD_TOKEN = invalidArgument('TOKEN must be a fencing token issued by a lock');
 
 export function findBucket(name: Buffer | undefined, server: ServerState): BucketDescription | ErrorReply {
   const text = name === undefined ? '' : name.toString('latin1');
@@ -86,7 +86,7 @@ export class CallOptions {
 
 const FENCED_REPLY: ReplyTransform = { transform: unwrapFencedReply };
 
-/** Submits the store's command for `QUOIN.…`. The first two entries of `words` are the bucket and the key. */
+/** Submits the store's command for `QUOIN.…`. The first two entries of `callArgs` are the bucket and the key. */
 export function submitCall(
   client: ClientSession,
   server: ServerState,

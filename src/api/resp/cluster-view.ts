@@ -1,19 +1,14 @@
 /**
  * Shows the cluster map as Redis Cluster's clients expect it: the leader of a group is the master of its slots. A node that leads
- * several
- * groups is one master with several ranges of slots. A node that leads none is a replica in all its groups, except in `CLUSTER
- * NODES`,
- * which allows one master only: there it is a replica of the leader of its first group.
+ * several groups is one master with several ranges of slots. A node that leads none is a replica in all its groups, except in
+ * `CLUSTER NODES`, which allows one master only: there it is a replica of the leader of its first group.
  *
  * For these clients a node is either a master or a replica: ioredis and node-redis keep one connection with one role for each
- * address. So a
- * node that leads any group is never shown as a replica, although it also holds slots of other groups.
+ * address. So a node that leads any group is never shown as a replica, although it also holds slots of other groups.
  *
  * While a group has no known leader, its first connected member is shown as master: any node answers for any key, so clients are
- * served as
- * soon as there is a leader. Nodes without the role `coordinator` refuse clients and are not shown: another member replaces them,
- * or any
- * coordinator if no member is one.
+ * served as soon as there is a leader. Nodes without the role `coordinator` refuse clients and are not shown: another member
+ * replaces them, or any coordinator if no member is one.
  *
  * A bucket whose keys live together belongs to one group, and its clients see that group as the owner of all slots.
  *
@@ -58,7 +53,7 @@ export function coordinates(node: NodeDescription): boolean {
 
 /**
  * Returns the nodes that serve a group's clients: its members that are coordinators or, if there are none, all coordinators,
- * rotated by `turn`.
+ * rotated by `offset`.
  */
 function coordinatorsFor(
   members: readonly NodeDescription[],

@@ -9,7 +9,7 @@ import { CommandEntry, type CommandShape, type InTransaction, type Subcommand } 
 import type { ServerState } from './server-state.js';
 import type { ClientSession } from './session.js';
 
-/** Returned by a `run` that has submitted a request whose reply answers the command. */
+/** Returned by a `run` that has submitted a request to the store, whose reply becomes the reply of the command. */
 export const ANSWERED: unique symbol = Symbol('answered');
 
 /** A deferred reply that does not block the connection's later commands. */

@@ -26,7 +26,7 @@ interface ContainerOptions {
   readonly flags: ConnectionCommand['flags'];
   readonly inTransaction: InTransaction;
   readonly subcommands: readonly RunnableSubcommand[];
-  /** What the command does without a subcommand; absent: a subcommand is required. */
+  /** What the command does without a subcommand. If this is absent, a subcommand is required. */
   readonly bare?: (client: ClientSession, server: ServerState) => Reply;
 }
 

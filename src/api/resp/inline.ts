@@ -31,7 +31,7 @@ function hexDigit(byte: number | undefined): number {
 /** Splits a line into arguments, which are copies. Returns undefined if its quotes are unbalanced. */
 export function splitInline(line: Buffer): Buffer[] | undefined {
   const words: Buffer[] = [];
-  // One buffer of the line's length serves all words.
+  // One buffer of the line's length serves all arguments.
   const scratch = Buffer.allocUnsafe(line.length);
   let at = 0;
   for (;;) {

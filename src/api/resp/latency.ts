@@ -11,7 +11,7 @@ export interface LatencySample {
 }
 
 export class LatencyMonitor {
-  /** Milliseconds; 0: the monitor is off. */
+  /** The threshold in milliseconds, or 0 if the monitor is off. */
   thresholdMs = 0;
   readonly #events = new Map<string, { samples: LatencySample[]; maxMs: number }>();
 

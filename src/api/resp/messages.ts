@@ -38,7 +38,7 @@ export function notWhileSubscribed(name: string): ErrorReply {
   );
 }
 
-/** Names of channels and patterns are as long as keys at most. */
+/** Returns an error if a channel name or pattern is longer than the limit for keys. */
 export function refusalOfChannels(
   names: readonly Buffer[],
   { maxKeyBytes }: { readonly maxKeyBytes: number },

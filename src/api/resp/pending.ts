@@ -1,8 +1,9 @@
 /**
- * Unanswered requests of a connection. Each is one object in a linked list, in the order of the requests. For a command of the store it is also the
- * `Request` and its `Completion`.
+ * The pending requests of a connection. Each is one object in a linked list, in the order of the requests. For a command of the
+ * store it is also the `Request` and its `Completion`.
  *
- * The objects are not pooled: a router may still refer to a completed request (to recognize a late reply), and reuse could send one client's reply to
+ * The objects are not pooled: a router may still refer to a completed request (to recognize a late reply), and reuse could send
+ * one client's reply to
  * another.
  *
  * Invariant: `complete` is called exactly once. A second call is a bug in the node and stops it.
@@ -20,7 +21,7 @@ import type { ProtocolVersion } from './writer.js';
 /** The connection of a request. */
 export interface ReplyOwner {
   readonly session: ClientSession;
-  /** Number of unanswered writes. While there are any, later requests are `ordered`. */
+  /** The number of writes in flight. While there are any, later requests are `ordered`. */
   readonly pendingWrites: number;
   /** Called when a request has its reply. */
   completed(pending: PendingReply): void;
@@ -29,7 +30,7 @@ export interface ReplyOwner {
 /** A request whose reply has not been written. */
 export class PendingReply implements Completion {
   readonly owner: ReplyOwner;
-  /** Undefined: the request is not a known command. */
+  /** The command, or undefined if the request names no known command. */
   readonly entry: CommandEntry | undefined;
   /** The arguments after the command name. */
   readonly args: readonly Buffer[];
@@ -88,7 +89,7 @@ export class StoreRequest extends PendingReply implements Request {
   readonly session: SessionStamp | undefined;
   readonly quorum: QuorumChoice | undefined;
   readonly groups: ReadonlySet<number> | undefined;
-  /** Whether its keys are in the connection's list of unanswered reads (`unanswered-reads.ts`). */
+  /** Whether its keys are in the connection's list of pending reads (`unanswered-reads.ts`). */
   isListed = false;
   readonly #transform: ReplyTransform | undefined;
 

@@ -1,9 +1,12 @@
 /**
- * The unanswered requests of a connection, in order. Decides whether another request may be read.
+ * The pending requests of a connection, in order. Decides whether another request may be read.
  *
- * Three things are bounded: the number of unanswered requests, the bytes of their arguments, and the bytes of unsent replies. The size of a
- * reply is unknown before it arrives, so the size of recent large replies is assumed for requests in flight; otherwise a client could ask
- * for a large value thousands of times. A new connection starts with few requests in flight, as TCP starts with few segments. If a client
+ * Three things are bounded: the number of unanswered requests, the bytes of their arguments, and the bytes of unsent replies. The
+ * size of a
+ * reply is unknown before it arrives, so the size of recent large replies is assumed for requests in flight; otherwise a client
+ * could ask
+ * for a large value thousands of times. A new connection starts with few requests in flight, as TCP starts with few segments. If
+ * a client
  * changes from small values to large ones with many requests in flight, reads whose replies exceed the limit get OVERLOADED.
  */
 import { LIMITS } from '../../base/limits.js';
@@ -27,7 +30,7 @@ const FIRST_WINDOW = 16;
 
 const TOO_MUCH_HELD = ErrorReply.of(
   'OVERLOADED',
-  'too many bytes of answers wait for this connection; ask for fewer at one time',
+  'too many bytes of replies are buffered for this connection; pipeline fewer requests',
 );
 
 /** Approximate size of a reply, for the limits. */
@@ -59,7 +62,7 @@ export class ReplyQueue {
   #heldBytes = 0;
   #expectedReplyBytes = 0;
   #window = FIRST_WINDOW;
-  /** Unanswered reads of eventual buckets among the requests before `#unlisted`. Absent until a write follows a read. */
+  /** Pending reads of eventual buckets among the requests before `#unlisted`. Absent until a write follows a read. */
   #reads: UnansweredReads | undefined;
   /** The first request that is not yet considered in `#reads`. */
   #unlisted: PendingReply | undefined;
@@ -112,7 +115,7 @@ export class ReplyQueue {
   }
 
   /**
-   * Returns whether an earlier unanswered read of an eventual bucket could observe this write. `writes` is the number of writes
+   * Returns whether an earlier pending read of an eventual bucket could observe this write. `writes` is the number of writes
    * that are waiting for the store.
    */
   isReadBefore(definition: CommandDefinition, args: readonly Buffer[], writes: number): boolean {

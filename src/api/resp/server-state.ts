@@ -1,7 +1,6 @@
 /**
  * The state that all clients of one Redis-protocol server share and that commands use: the node, the command table, settings, the
- * slow log
- * and statistics. Sockets and the I/O loop are in `server.ts` and `turn-loop.ts`.
+ * slow log and statistics. Sockets and the I/O loop are in `server.ts` and `turn-loop.ts`.
  */
 import { LIMITS } from '../../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../../base/logger.js';
@@ -47,7 +46,7 @@ export class ServerState {
   readonly node: NodeServer;
   readonly limits: RespLimits;
   readonly access: AccessControl;
-  /** Undefined: connections are not counted by their addresses and users. */
+  /** Counts connections by address and user. Without it, they are not counted. */
   readonly places: ConnectionPlaces | undefined;
   readonly table: CommandTable;
   readonly settings: Settings;

@@ -43,7 +43,7 @@ export interface RespServerOptions {
   /** `host:port`; port 0 takes any free one. */
   readonly address: string;
   readonly limits?: Partial<RespLimits>;
-  /** Default: the server makes its own. */
+  /** Without it, the server creates its own. */
   readonly access?: AccessControl;
   /** Default: connections are not encrypted. */
   readonly security?: ConnectionSecurity | undefined;

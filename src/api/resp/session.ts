@@ -115,15 +115,15 @@ export class ClientSession {
   noTouch = false;
   /** The user. Before a login it is the default user, which may need a login itself. */
   account: Account;
-  /** Undefined: the client connected before the node knew whether there are users. */
+  /** Undefined if the client connected before the node knew whether there are users. */
   #isAuthenticated: boolean | undefined;
   transaction: Transaction | undefined = undefined;
   readonly watched = new WatchList();
-  /** Undefined: the client has never subscribed to anything. */
+  /** Undefined until the client first subscribes. */
   subscriptions: ClientSubscriptions | undefined = undefined;
   /** The client's blocking command, if there is one. */
   wait: WaitingCommand | undefined = undefined;
-  /** Undefined: the client has never held a lock. */
+  /** Undefined until the client first holds a lock. */
   heldLocks: HeldLocks | undefined = undefined;
   /** The state of client-side caching (CLIENT TRACKING), or undefined while it is off. */
   tracking: ClientTracking | undefined = undefined;
@@ -141,7 +141,7 @@ export class ClientSession {
   /** The write quorums that the client used earlier in eventual buckets, for WAIT. */
   formerChoices: FormerChoices | undefined = undefined;
 
-  /** `account`: the default user. */
+  /** `account` is the default user. */
   constructor(id: number, link: ClientLink, bucket: BucketDescription, account: Account) {
     this.id = id;
     this.link = link;

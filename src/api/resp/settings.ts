@@ -1,9 +1,8 @@
 /**
  * The settings of CONFIG GET and CONFIG SET: the server's own, and settings of Redis that clients and tools read, with the values
- * that describe Quoin
- * (`appendonly yes`: every acknowledged write is in a synced log). Settings of
- * the node itself come from its configuration file and are read-only here. Changes apply to this node until it stops;
- * `notify-keyspace-events` applies to the whole cluster.
+ * that describe Quoin (`appendonly yes`: every acknowledged write is in a synced log). Settings of the node itself come from its
+ * configuration file and are read-only here. Changes apply to this node until it stops; `notify-keyspace-events` applies to the
+ * whole cluster.
  */
 import { splitAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
@@ -78,7 +77,7 @@ const APPEND_FSYNC = { always: 'always', interval: 'everysec', never: 'no' } as 
 export class Settings {
   /** Answer MOVED for keys that another node leads, instead of forwarding. */
   clusterRedirects = false;
-  /** Idle connections end after this time; 0: never. */
+  /** Idle connections are closed after this time. 0 disables the timeout. */
   idleTimeoutSeconds: number;
   /** The shortest duration that the slow log or the latency monitor records. */
   leastSlowMs = 10;

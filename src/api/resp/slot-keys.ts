@@ -1,10 +1,9 @@
 /**
- * Lists the keys of one slot through the internal command `quoin.list`. A slot is a range of key hashes (tokens), and a cursor is
- * a key hash divided by four, so the list can start and end with the slot. Its size is bounded like that of a request.
+ * Lists the keys of one slot through the internal command `quoin.list`. A slot is a range of key hashes, and a cursor is a key
+ * hash divided by four, so the list can start and end with the slot. Its size is bounded like that of a request.
  *
- * For clients the slot of a key is always the one that `CLUSTER KEYSLOT` gives. Where the keys of a bucket live together, they
- * are all
- * looked at.
+ * For clients the slot of a key is always the one that `CLUSTER KEYSLOT` gives. Where the keys of a bucket live together, all of
+ * them are scanned.
  */
 import { LIMITS } from '../../base/limits.js';
 import { firstTokenOfSlot, slotOf } from '../../base/slots.js';
@@ -16,7 +15,7 @@ import type { ClientSession } from './session.js';
 
 const PAGE_KEYS = 1000;
 
-/** At most `most` keys of a slot in the client's bucket, or an error. */
+/** Returns at most `maxCount` keys of a slot in the client's bucket, or an error. */
 export async function keysInSlot(
   client: ClientSession,
   slot: number,

@@ -1,10 +1,9 @@
 /**
- * The slow log: the latest requests that took longer than a threshold, newest first, bounded in entries and in the bytes
- * of each (as Redis: at most 32 arguments, each of at most 128 bytes).
+ * The slow log: the latest requests that took longer than a threshold, newest first, bounded in entries and in the bytes of each
+ * (as in Redis: at most 32 arguments, each of at most 128 bytes).
  *
- * Departure from Redis: the time is what the client waited at this node, including the group's log, and not the time on the
- * processor,
- * since operators of a replicated store need the former.
+ * Unlike in Redis, the duration is the time that the client waited at this node, including the group's log, and not processor
+ * time, since operators of a replicated store need the former.
  */
 
 const MAX_WORDS = 32;
@@ -26,7 +25,7 @@ const REDACTED = Buffer.from('(redacted)');
 export class SlowLog {
   #entries: SlowRequest[] = [];
   #nextId = 0;
-  /** Microseconds; negative: nothing is logged. */
+  /** The threshold in microseconds. A negative value disables the log. */
   thresholdMicros = 10_000;
   maxLength = 128;
 

@@ -35,7 +35,7 @@ interface SubscriptionServer {
   slowSubscribers: number;
 }
 
-/** The first word of replies and messages. */
+/** The first element of replies and messages, which names their type. */
 const WORDS = {
   channel: { subscribed: bulk('subscribe'), unsubscribed: bulk('unsubscribe'), message: bulk('message') },
   pattern: { subscribed: bulk('psubscribe'), unsubscribed: bulk('punsubscribe'), message: bulk('pmessage') },

@@ -1,11 +1,11 @@
 /**
- * The keys of a connection's unanswered reads. A later write to one of these keys waits for the reads.
+ * The keys of a connection's pending reads. A later write to one of these keys waits for the reads.
  *
- * Why: in an eventual bucket a read may ask another replica at any time until it is answered. That replica could already have a later write
- * of the same connection, and the read would return it. So the write waits until the read is answered.
+ * In an eventual bucket a read may query another replica at any time until it completes. That replica could already have a later
+ * write of the same connection, and the read would return it. So the write waits until the read has completed.
  *
- * The list is made when a write follows unanswered reads, so reads alone and writes alone cost nothing. It is bounded like the connection's
- * requests. It holds a hash for each key; if two keys have the same hash, a write waits without need.
+ * The list is built when a write follows pending reads, so reads alone and writes alone cost nothing. It is bounded like the
+ * connection's requests. It holds a hash for each key; if two keys have the same hash, a write waits needlessly.
  */
 import { hash32 } from '../../base/slots.js';
 import type { CommandDefinition } from '../../store/command.js';
@@ -18,9 +18,9 @@ interface CommandCall {
 }
 
 export class UnansweredReads {
-  /** Unanswered reads by the hash of their key. */
+  /** The number of pending reads for each hash of a key. */
   readonly #ofKey = new Map<number, number>();
-  /** Unanswered reads over all keys (SCAN, DBSIZE), which every write affects. */
+  /** The number of pending reads over all keys (SCAN, DBSIZE), which every write affects. */
   #ofAll = 0;
 
   add(read: CommandCall): void {

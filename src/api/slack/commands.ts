@@ -1,8 +1,8 @@
 /**
- * Answers slash commands: they are parsed, checked against the permissions, and run by the node like any other request. A refusal
+ * Handles slash commands: they are parsed, checked against the permissions, and run by the node like any other request. A denial
  * reveals nothing about the bucket, not even whether it exists.
  *
- * Invariant: `answer` never rejects: failures are answers too. Values are never logged.
+ * Invariant: `answer` never rejects: a failure becomes an error message. Values are never logged.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';

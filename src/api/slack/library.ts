@@ -9,10 +9,10 @@ import type { Logger } from '../../base/logger.js';
 /** The used part of the library. */
 export type Bolt = Pick<typeof import('@slack/bolt'), 'App' | 'HTTPReceiver' | 'LogLevel'>;
 export type BoltLoader = () => Promise<Bolt>;
-/** Posts late answers; compatible with `fetch`. */
+/** Posts delayed responses; compatible with `fetch`. */
 export type Poster = (url: string, init: RequestInit) => Promise<Response>;
 
-/** The only host to which answers are posted, whatever address a request names. */
+/** The only host to which responses are posted, whatever address a request names. */
 const ANSWERING_HOST = 'hooks.slack.com';
 const POST_TIMEOUT_MS = 10_000;
 
@@ -57,7 +57,7 @@ export function guardedPoster(post: Poster): (url: string | URL, init?: RequestI
   return async (address, init) => {
     const url = new URL(address);
     const isSlack = url.protocol === 'https:' && url.host === ANSWERING_HOST;
-    if (!isSlack) throw new QuoinError('WRONG_ARGUMENTS', `an answer is not posted to ${url.host}`);
+    if (!isSlack) throw new QuoinError('WRONG_ARGUMENTS', `a response is not posted to ${url.host}`);
     return await post(url.href, {
       ...init,
       redirect: 'error',

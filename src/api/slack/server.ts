@@ -27,7 +27,7 @@ export interface SlackServerOptions {
   readonly node: NodeServer;
   readonly configuration: SlackConfiguration;
   readonly limits?: { readonly maxKeyBytes?: number; readonly maxValueBytes?: number };
-  /** Default: a new one. */
+  /** Without it, the server creates its own. */
   readonly access?: AccessControl;
   readonly logger: Logger;
   /** Source of the secrets that the configuration leaves out. */
@@ -120,7 +120,7 @@ class CommandHandler {
       await respond({ ...message });
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      this.#logger.warn({ reason }, 'a late answer could not be posted to Slack');
+      this.#logger.warn({ reason }, 'a delayed response could not be posted to Slack');
     }
   }
 

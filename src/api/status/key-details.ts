@@ -5,7 +5,7 @@ export type JsonBytes = string | { readonly base64: string };
 
 /** A property is absent when the user may not run the command that reads it. */
 export interface KeyDetails {
-  /** As TYPE names it: `none` when the key does not exist. */
+  /** The type as TYPE reports it: `none` if the key does not exist. */
   readonly type?: string;
   /** The bytes of a string, or the elements of a collection. */
   readonly size?: number;

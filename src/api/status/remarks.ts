@@ -13,7 +13,7 @@ export function remarksIn({ nodes }: Pick<ClusterStatus, 'nodes'>): Remark[] {
     [reason, ...describeObstacles(obstacles)].flatMap((text) => (text === '' ? [] : [{ node: id, text }])),
   );
   const short = nodes.flatMap(({ id, disk }) =>
-    disk === 'low' ? [{ node: id, text: 'little room is left on its disk' }] : [],
+    disk === 'low' ? [{ node: id, text: 'little space is left on its disk' }] : [],
   );
   const unreached = nodes.flatMap(({ id, unreached: peers = {} }) =>
     Object.entries(peers).map(([peer, problem]) => ({

@@ -168,7 +168,7 @@ function bestOf(logs: readonly JsonObject[]): JsonObject {
 
 const obstaclesIn = (view: JsonObject): Obstacle[] => asList(view.obstacles) as Obstacle[];
 
-/** `voters` are member ids. `isAbout` says whether an obstacle of a node concerns this log. */
+/** `voters` are member ids. `isAbout` says whether a readiness reason of a node concerns this log. */
 function logSummary(
   best: JsonObject,
   voters: readonly string[],
@@ -292,8 +292,8 @@ export function isAtWork(phase: string): boolean {
 }
 
 /**
- * `first` is the answer of a node to `GET /v1/cluster`. `views` has the same from each node of its map, in the order of the map; an empty object stands
- * for a node that has not answered.
+ * Builds the cluster status. `first` is the response of one node to `GET /v1/cluster`. `views` has the same from each node of its
+ * map, in the order of the map; an empty object stands for a node that has not responded.
  */
 export function statusFrom(first: JsonObject, views: readonly JsonObject[]): ClusterStatus {
   const nodes = asList(first.nodes).map(asObject);

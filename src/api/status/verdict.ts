@@ -27,7 +27,7 @@ const alone = (texts: readonly string[]): Trouble[] => texts.map((text) => ({ te
 
 const START_AGAIN =
   'Start a node again when it is down. If its machine is gone for good, let a spare take its place (`quoin cluster replace`), or let the others take over what it held (`quoin cluster remove`).';
-const MAKE_ROOM = 'Make room on its disk. The node then continues by itself.';
+const MAKE_ROOM = 'Free some space on its disk. The node then continues by itself.';
 const NEEDS_MAJORITY = 'A group elects a leader when most of its nodes are up and reach each other.';
 const LOOK_AT_LOG = 'It may be busy, or cannot be reached. Its log says more.';
 

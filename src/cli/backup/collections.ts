@@ -46,7 +46,7 @@ export function joinChunks({ metadata, elements }: RecordGroup, { length }: Piec
     joinedBytes += value.length;
   }
   if (joinedBytes !== length)
-    throw new QuoinError('BACKUP_DAMAGED', `pieces of the value of '${metadata.key.toString()}' are missing`);
+    throw new QuoinError('BACKUP_DAMAGED', `chunks of the value of '${metadata.key.toString()}' are missing`);
   return Buffer.concat(chunks);
 }
 

@@ -105,7 +105,7 @@ function writeTo(output: Output): Write {
 export function failureOfFile(file: string, error: unknown): QuoinError {
   if (error instanceof QuoinError) return error;
   const code = systemErrorOf(error)?.code ?? 'DISK_FAILED';
-  const remedy = 'Choose a file in a directory that exists, is writable and has room.';
+  const remedy = 'Choose a file in a directory that exists, is writable and has free space.';
   return new QuoinError(code, `${file}: ${asError(error).message}`, { cause: error, remedy });
 }
 

@@ -97,18 +97,18 @@ async function archive(
 
 export function addArchiveCommand(program: Command, { io }: CliContext): void {
   withHttp(program.command('archive'))
-    .description('follow a running cluster, so that it can be restored as of any moment')
-    .argument('<folder>', 'where the archive is; it is created when it is missing')
+    .description('back up a running cluster continuously, for point-in-time restore')
+    .argument('<folder>', 'archive folder, created if missing')
     .option('--bucket <name>', 'only this bucket; can be given several times', collect)
     .addOption(
-      durationWithDefault('--every <duration>', 'between two moments that can be restored', DEFAULT_EVERY_MS),
+      durationWithDefault('--every <duration>', 'interval between restore points', DEFAULT_EVERY_MS),
     )
     .addOption(durationWithDefault('--renew <duration>', 'begin a new full copy after this time', 86_400_000))
-    .addOption(durationWithDefault('--keep <duration>', 'remove what is older', 7 * 86_400_000))
+    .addOption(durationWithDefault('--keep <duration>', 'how long to keep restore points', 7 * 86_400_000))
     .option('--json', 'print JSON objects')
     .addHelpText(
       'after',
-      "\nRuns until it is stopped (Ctrl-C). Linearizable buckets are followed; eventual ones are there as of each full copy.\n\nExamples:\n  $ quoin archive /backups/archive --keep 30d\n  $ quoin restore /backups/archive --at '2026-12-20 14:03:07' --bucket orders=orders-before",
+      "\nRuns until it is stopped (Ctrl-C). Linearizable buckets are archived continuously; eventual ones only with each full copy.\n\nExamples:\n  $ quoin archive /backups/archive --keep 30d\n  $ quoin restore /backups/archive --at '2026-12-20 14:03:07' --bucket orders=orders-before",
     )
     .action(async (folder: string, options: ArchiveOptions) => {
       const stopped = new AbortController();

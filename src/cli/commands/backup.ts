@@ -63,13 +63,13 @@ async function make(file: string, options: BackupOptions, io: CliIo): Promise<Ba
 export function addBackupCommand(program: Command, { io }: CliContext): void {
   withHttp(program.command('backup'))
     .description('write a backup of a running cluster to a file, or check one')
-    .argument('<file>', 'where to; - is standard output')
+    .argument('<file>', 'output file; - is standard output')
     .option('--bucket <name>', 'only this bucket; can be given several times', collect)
-    .option('--check', 'read the file instead: is it whole, and what does it hold?')
+    .option('--check', 'verify the file and list its contents instead')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
-      '\nLinearizable buckets are copied as of one moment, eventual ones with every write that was acknowledged before the start.\nClients go on reading and writing meanwhile.\n\nExamples:\n  $ quoin backup monday.quoin\n  $ quoin backup - --bucket default | ssh archive "cat > monday.quoin"\n  $ quoin backup --check monday.quoin',
+      '\nLinearizable buckets are copied as of one moment, eventual ones with every write that was acknowledged before the start.\nClients can keep reading and writing during the backup.\n\nExamples:\n  $ quoin backup monday.quoin\n  $ quoin backup - --bucket default | ssh archive "cat > monday.quoin"\n  $ quoin backup --check monday.quoin',
     )
     .action(async (file: string, options: BackupOptions) => {
       const summary =

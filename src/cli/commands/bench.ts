@@ -6,26 +6,26 @@ import { loadTool } from '../load-tool.js';
 const OPTIONS = `
 Options:
   --url <urls>            nodes to load, redis://host:port, separated by commas (or QUOIN_URL)
-  --route <nodes>         leaders or members: each client asks such nodes of a group, and only for its keys
+  --route <nodes>         leaders or members: each client connects to such nodes of one group and uses only its keys
   --bucket <name>         bucket to use
   --clients <count>       connections (default 50)
   --pipeline <count>      requests that each client has in flight (default 1)
-  --requests <count>      requests in all (default 100000)
+  --requests <count>      total requests (default 100000)
   --keys <count>          size of the key space (default 100000)
   --value-bytes <bytes>   size of a value (default 64)
   --read-ratio <share>    share of reads, 0 to 1 (default 0.5)
-  --ycsb <letter>         a workload of YCSB, a to f: writes all keys first, then asks for values of 1000 bytes
-  --skip-fill             the keys of --ycsb are there already
-  --distribution <name>   which keys are asked for: uniform, zipf (some far more often) or latest
-  --duration <time>       how long, as in 60s, instead of --requests; nodes may end and come back meanwhile
-  --rate <count>          open loop: requests a second, sent whether or not answers come
+  --ycsb <letter>         a workload of YCSB, a to f: writes all keys first; values have 1000 bytes
+  --skip-fill             do not write the keys of --ycsb first
+  --distribution <name>   key distribution: uniform, zipf (some far more often) or latest
+  --duration <time>       how long, as in 60s, instead of --requests; nodes may restart during the run
+  --rate <count>          open loop: requests per second, sent without waiting for replies
   --seed <seed>           seed of the choice of keys
   --json                  print one line of JSON
   -h, --help              display help for command
   --on <addresses>        supervisors, host:port with commas: starts a node on the machine of each, loads them from there
                           for --duration (default 10s), and removes them; see 'quoin supervisor --help'
   --user <name>           user of the supervisors, with the password in QUOIN_PASSWORD
-  --ca <file>             certificate of their authority, when they speak TLS (or QUOIN_CA)
+  --ca <file>             their CA certificate, if they use TLS (or QUOIN_CA)
   --base-port <port>      Redis port of the first node that --on starts (default 7001)
 
 Or one node over HTTP, with averages and rates:

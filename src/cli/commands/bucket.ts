@@ -117,7 +117,7 @@ function withChangeable(command: Command): Command {
     )
     .option(
       '--w <count>',
-      'replicas that must have a write (quorum; default a majority)',
+      'replicas that must acknowledge a write (quorum; default a majority)',
       integerOption(1, 16),
     )
     .option('--ttl <duration>', 'time to live of keys written without one; 0 for none', durationOption)
@@ -127,16 +127,16 @@ function withChangeable(command: Command): Command {
       durationOption,
     )
     .option('--max-memory <size>', 'memory on each node; 0 for no limit (memory)', sizeOption)
-    .option('--eviction <policy>', 'what is evicted at that limit: noeviction, lru or lfu (memory)')
+    .option('--eviction <policy>', 'eviction policy at that limit:noeviction, lru or lfu (memory)')
     .option(
       '--history <size>',
-      'latest changes kept on disk, so that watchers can go on after a long time; 0 for none',
+      'change history kept on disk, so that watchers can resume after a long time; 0 for none',
       sizeOption,
     )
     .option('--read-repair <on|off>', 'repair replicas that a read finds stale (quorum)', switchOption)
     .option(
       '--first-found <on|off>',
-      'a read asks all replicas and takes the first that finds the key (quorum)',
+      'read from all replicas and return the first value found (quorum)',
       switchOption,
     )
     .option(
@@ -144,11 +144,11 @@ function withChangeable(command: Command): Command {
       'with w = 1, acknowledge a write once it is on a disk (quorum)',
       switchOption,
     )
-    .option('--hinted-handoff <on|off>', 'keep what a node misses while it is away (quorum)', switchOption)
+    .option('--hinted-handoff <on|off>', 'store writes for a node while it is down (quorum)', switchOption)
     .option('--anti-entropy <on|off>', 'compare and repair replicas in the background (quorum)', switchOption)
     .option(
       '--acks <0|1|all>',
-      'replicas that must have a write beside its primary (primary; default 1)',
+      'replicas besides the primary that must acknowledge a write (primary; default 1)',
       acksOption,
     );
 }
@@ -160,7 +160,7 @@ function withFixed(command: Command, shown: boolean): Command {
     new Option('--engine <kind>', `${ENGINE_CHOICE} (default ${DEFAULT_ENGINE})`),
     new Option(
       '--keys <spread|together>',
-      'spread over all groups, or together in one: transactions over any keys, with the speed and room of one group (default spread)',
+      'spread over all groups, or together in one: transactions over any keys, with the throughput and capacity of one group (default spread)',
     ),
   ];
   for (const option of options) command.addOption(option.hideHelp(!shown));
@@ -252,7 +252,7 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
     });
 
   withChangeable(withFixed(withHttp(bucket.command('update')), false))
-    .description('change what can be changed while data is in the bucket')
+    .description('change the settings of an existing bucket')
     .argument('<name>')
     .option('--json', 'print the bucket')
     .addHelpText(
@@ -262,7 +262,7 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
     .action(async (name: string, options: PropertyOptions) => {
       const changes = propertiesOf(options);
       if (Object.keys(changes).length === 0)
-        throw new QuoinError('USAGE', 'nothing to change was given, such as --ttl 1h');
+        throw new QuoinError('USAGE', 'nothing to change: give an option such as --ttl 1h');
       const updated = await request(options, io, 'PATCH', pathOf(name), changes);
       printBucket(io, options, updated, `updated ${name}`);
     });
@@ -270,7 +270,7 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
   withHttp(bucket.command('drop'))
     .description('drop a bucket and all its data')
     .argument('<name>')
-    .option('--yes', 'do not ask; needed without a terminal, and with --json')
+    .option('--yes', 'skip the confirmation; required without a terminal, and with --json')
     .option('--json', 'print {"dropped"}')
     .addHelpText('after', '\nExamples:\n  $ quoin bucket drop sessions --yes')
     .action(async (name: string, options: PropertyOptions) => {

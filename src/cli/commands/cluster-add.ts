@@ -71,9 +71,9 @@ export function addAddCommand(cluster: Command, { io }: CliContext): void {
     .command('add')
     .description('add nodes to the local cluster that quoin up runs')
     .option('--dir <dir>', 'directory of the cluster', '.quoin')
-    .option('--count <count>', 'how many', integerOption(1, 32), 1)
-    .option('--spare', 'store nothing until the node takes the place of another (quoin cluster replace)')
-    .option('--log', 'keep logs alone, and hold no data (role log)')
+    .option('--count <count>', 'number of nodes to add', integerOption(1, 32), 1)
+    .option('--spare', 'add spares, which store nothing until they replace a node (quoin cluster replace)')
+    .option('--log', 'add log-only nodes, which hold no data (role log)')
     .option('--json', 'print a JSON object when they serve')
     .addHelpText(
       'after',
@@ -98,7 +98,7 @@ export function addAddCommand(cluster: Command, { io }: CliContext): void {
       if (!spare && !isLog)
         printLine(
           io.stdout,
-          `The cluster moves data to ${counted(count, 'node')} in the background: \`quoin cluster status\` shows how far it is.`,
+          `The cluster moves data to ${counted(count, 'node')} in the background: \`quoin cluster status\` shows the progress.`,
         );
     });
 }

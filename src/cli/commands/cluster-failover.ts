@@ -12,13 +12,13 @@ interface FailoverOptions extends ConnectionOptions {
 
 export function addFailoverCommand(cluster: Command, { io }: CliContext): void {
   withHttp(cluster.command('failover'))
-    .description('give the place of a primary to another node')
+    .description('promote another node to primary')
     .argument('<group>', 'a shard by its name, or a group by its number')
-    .option('--to <node>', 'the node that takes it; needed while the present primary can be reached')
+    .option('--to <node>', 'the new primary; required while the current primary is reachable')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
-      '\nBuckets of primary replication have one primary in each group. When it is gone, the other members replace it by\nthemselves. In a shard with one replica, or with a bucket of acks 0, this command does.\n\nExamples:\n  $ quoin cluster failover shard0\n  $ quoin cluster failover 2 --to n3',
+      '\nBuckets of primary replication have one primary in each group. When it fails, the other members replace it\nautomatically. A shard with one replica, or with a bucket of acks 0, needs this command.\n\nExamples:\n  $ quoin cluster failover shard0\n  $ quoin cluster failover 2 --to n3',
     )
     .action(async (wanted: string, options: FailoverOptions) => {
       const answer = await withCluster(options, io, async (client) => {

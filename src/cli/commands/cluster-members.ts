@@ -25,7 +25,7 @@ interface LeavingOptions extends ConnectionOptions {
   readonly json?: boolean;
 }
 
-const SEE_STATUS = '`quoin cluster status` shows how far it is.';
+const SEE_STATUS = '`quoin cluster status` shows the progress.';
 
 /** Throws when the node cannot leave, before the user is asked for confirmation. */
 function checkLeaving(status: ClusterStatus, id: string): NodeStatus {
@@ -90,7 +90,7 @@ async function leave(departure: Departure, options: LeavingOptions, context: Cli
     if (
       options.yes !== true &&
       canAsk(io, options.json) &&
-      !(await agreed(up ? question : `${id} is down, and what no other node has is lost. ${question}`))
+      !(await agreed(up ? question : `${id} is down, so data that no other node has will be lost. ${question}`))
     ) {
       printLine(io.stdout, 'nothing was changed');
       return;
@@ -105,7 +105,7 @@ async function leave(departure: Departure, options: LeavingOptions, context: Cli
     }
     if (options.json === true) printJson(io, { ...json, done: isOver });
     else if (isOver) printLine(io.stdout, over);
-    else printLine(io.stdout, `${begun}, also without this command: ${SEE_STATUS}`);
+    else printLine(io.stdout, `${begun} in the background:${SEE_STATUS}`);
     if (options.wait && !isOver) context.exitCode = 1;
   });
 }
@@ -113,22 +113,22 @@ async function leave(departure: Departure, options: LeavingOptions, context: Cli
 export function addMemberCommands(cluster: Command, context: CliContext): void {
   const leaving = (command: Command): Command =>
     withHttp(command)
-      .option('--no-wait', 'return as soon as it has begun')
-      .option('--yes', 'do not ask')
+      .option('--no-wait', 'do not wait for completion')
+      .option('--yes', 'skip the confirmation')
       .option('--json', 'print a JSON object');
 
   leaving(cluster.command('remove'))
-    .description('let a node leave: others take what it holds, then it is out of the cluster')
+    .description('move a node’s data to other nodes, then remove it from the cluster')
     .argument('<id>', 'the node')
     .addHelpText(
       'after',
-      '\nCtrl-C ends the command alone: the cluster goes on.\n\nExamples:\n  $ quoin cluster remove n4\n  $ quoin cluster remove n4 --no-wait --yes',
+      '\nCtrl-C stops only this command; the operation continues.\n\nExamples:\n  $ quoin cluster remove n4\n  $ quoin cluster remove n4 --no-wait --yes',
     )
     .action((id: string, options: LeavingOptions) =>
       leave(
         {
           id,
-          question: `Let others take what node ${id} holds, and remove it from the cluster?`,
+          question: `Move the data of node ${id} to other nodes and remove it from the cluster?`,
           begun: `The cluster removes ${id}`,
           over: `${id} has left the cluster and holds nothing any more`,
           json: { removed: id },
@@ -140,18 +140,18 @@ export function addMemberCommands(cluster: Command, context: CliContext): void {
     );
 
   leaving(cluster.command('replace'))
-    .description('let a spare take the place of a node, which may be down')
+    .description('replace a node, which may be down, with a spare')
     .argument('<old>', 'the node that leaves')
     .argument('<new>', 'a spare: a node that was started with --spare')
     .addHelpText(
       'after',
-      '\nCtrl-C ends the command alone: the cluster goes on.\n\nExamples:\n  $ quoin cluster replace n2 n5',
+      '\nCtrl-C stops only this command; the operation continues.\n\nExamples:\n  $ quoin cluster replace n2 n5',
     )
     .action((id: string, by: string, options: LeavingOptions) =>
       leave(
         {
           id,
-          question: `Let node ${by} take the place of ${id}, and remove ${id} from the cluster?`,
+          question: `Replace node ${id} with ${by}, and remove ${id} from the cluster?`,
           begun: `The cluster replaces ${id} by ${by}`,
           over: `${by} has taken the place of ${id}, which has left the cluster`,
           json: { replaced: id, by },

@@ -99,17 +99,17 @@ function formatPlan(map: ClusterMap, moves: MembershipPlan): string {
 
 export function addPlanCommand(cluster: Command, { io }: CliContext): void {
   withHttp(cluster.command('plan'))
-    .description('show what would move if nodes came or went, and change nothing')
-    .option('--add <id[:zone[:weight]]>', 'with this node more; may be repeated', plannedNode, [])
+    .description('preview what would move if nodes were added or removed')
+    .option('--add <id[:zone[:weight]]>', 'plan to add this node; may be repeated', plannedNode, [])
     .option(
       '--add-log <id[:zone]>',
-      'with this node more that keeps the log alone (role log); may be repeated',
+      'plan to add this log-only node (role log); may be repeated',
       plannedNode,
       [],
     )
     .option(
       '--remove <id>',
-      'without this node; may be repeated',
+      'plan to remove this node; may be repeated',
       (id: string, before: readonly string[]) => [...before, id],
       [],
     )

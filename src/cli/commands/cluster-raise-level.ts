@@ -9,7 +9,7 @@ interface RaiseOptions extends ConnectionOptions {
 
 export function addRaiseLevelCommand(cluster: Command, { io }: CliContext): void {
   withHttp(cluster.command('raise-level'))
-    .description('end an update: use what the new version adds; no node can go back afterwards')
+    .description('finish an update: enable the new version’s features; nodes cannot be downgraded afterwards')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',

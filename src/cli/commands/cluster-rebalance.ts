@@ -80,8 +80,8 @@ async function pause(
     printLine(
       io.stdout,
       isPaused
-        ? 'No further slot moves until `quoin cluster rebalance --resume`. Those on their way arrive.'
-        : 'Slots move as planned: `quoin cluster status` shows how far they are.',
+        ? 'No further slot moves until `quoin cluster rebalance --resume`. Migrations in progress will finish.'
+        : 'Slots move as planned: `quoin cluster status` shows the progress.',
     );
 }
 
@@ -114,7 +114,7 @@ async function rebalance(
     if (isPaused) return `${slots} will move after \`quoin cluster rebalance --resume\`.`;
     return isOver
       ? `${slots} moved`
-      : `${slots} are moving, also without this command: \`quoin cluster status\` shows how far they are.`;
+      : `${slots} are moving in the background:\`quoin cluster status\` shows the progress.`;
   };
   if (json) printJson(io, { ...plan, paused: isPaused, done: isOver });
   else printLine(io.stdout, `\n${outcome()}`);
@@ -123,28 +123,28 @@ async function rebalance(
 
 export function addRebalanceCommand(cluster: Command, context: CliContext): void {
   withHttp(cluster.command('rebalance'))
-    .description('move slots so that all groups have equally much, or pause the slots that move')
+    .description('balance the groups by migrating slots, or pause slot migration')
     .addOption(
       new Option(
         '--by <measure>',
-        'what is evened out: number of slots, bytes of data, or requests of the last minutes',
+        'what to balance: number of slots, bytes of data, or recent requests',
       )
         .choices(MEASURES)
         .default('slots'),
     )
     .option('--dry-run', 'show what would move, and change nothing')
     .addOption(
-      new Option('--pause', 'let no further slot move, in the whole cluster, until --resume').conflicts([
+      new Option('--pause', 'pause slot migration in the whole cluster until --resume').conflicts([
         'resume',
         'dryRun',
       ]),
     )
-    .addOption(new Option('--resume', 'let slots move again').conflicts('dryRun'))
-    .option('--no-wait', 'return as soon as it has begun')
+    .addOption(new Option('--resume', 'resume slot migration').conflicts('dryRun'))
+    .option('--no-wait', 'do not wait for completion')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
-      '\nRequests go on while slots move. Ctrl-C ends the command alone: the slots go on moving. The key cluster.moveRate limits how fast.\n\nExamples:\n  $ quoin cluster rebalance --by load --dry-run\n  $ quoin cluster rebalance --by load\n  $ quoin cluster rebalance --pause',
+      '\nRequests are served while slots migrate. Ctrl-C stops only this command; the migration continues. The key cluster.moveRate limits how fast.\n\nExamples:\n  $ quoin cluster rebalance --by load --dry-run\n  $ quoin cluster rebalance --by load\n  $ quoin cluster rebalance --pause',
     )
     .action((options: RebalanceOptions) =>
       withCluster(options, context.io, (client) =>

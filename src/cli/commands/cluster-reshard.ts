@@ -191,7 +191,7 @@ export function addReshardCommand(cluster: Command, context: CliContext): void {
     .description('double or halve the number of shards of a store that one file describes')
     .option(
       '--shards <count>',
-      'the number that the store is to have: twice or half the present one (default: twice)',
+      'new number of shards: twice or half the current one (default: twice)',
       integerOption(1, 1_000_000),
     )
     .option(
@@ -206,13 +206,13 @@ export function addReshardCommand(cluster: Command, context: CliContext): void {
     )
     .option(
       '--dir <dir>',
-      'directory of the local store that quoin up runs, whose nodes are asked (default: the one of the node that answers)',
+      'directory of the local store that quoin up runs (default: that of the responding node)',
     )
-    .option('--no-wait', 'return as soon as it has begun')
+    .option('--no-wait', 'do not wait for completion')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
-      '\nKeys can be read and written meanwhile. Ctrl-C ends the command alone: the keys go on moving. The same command again goes on where it was.\n\nExamples:\n  $ quoin cluster reshard\n  $ quoin cluster reshard --shards 2\n  $ quoin cluster reshard --config shards.yaml --add 10.0.0.5:8080,10.0.0.6:8080 --add 10.0.0.7:8080,10.0.0.8:8080',
+      '\nKeys can be read and written meanwhile. Ctrl-C stops only this command; the migration continues. Repeat the command to resume it.\n\nExamples:\n  $ quoin cluster reshard\n  $ quoin cluster reshard --shards 2\n  $ quoin cluster reshard --config shards.yaml --add 10.0.0.5:8080,10.0.0.6:8080 --add 10.0.0.7:8080,10.0.0.8:8080',
     )
     .action(async (options: ReshardOptions, command: Command) => {
       await withLocalCluster(options, io, async (client) => {
@@ -273,7 +273,7 @@ async function double(
   else
     printLine(
       io.stdout,
-      'Keys are moving to the new shards, also without this command: `quoin cluster status` shows how far they are.',
+      'Keys are moving to the new shards in the background:`quoin cluster status` shows the progress.',
     );
   return isOver;
 }

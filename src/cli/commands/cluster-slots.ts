@@ -83,12 +83,12 @@ export function addSlotsCommand(cluster: Command, context: CliContext): void {
   withHttp(cluster.command('slots'))
     .description('show which group owns which slots, or move some to another group')
     .argument('[slots]', 'the slots to move, FIRST or FIRST-LAST', slotRange)
-    .option('--to <group>', 'the group that gets them', groupNumber)
-    .option('--no-wait', 'return as soon as it has begun')
+    .option('--to <group>', 'the target group', groupNumber)
+    .option('--no-wait', 'do not wait for completion')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
-      '\nRequests go on while slots move. Ctrl-C ends the command alone: the slots go on moving.\n\nExamples:\n  $ quoin cluster slots\n  $ quoin cluster slots 0-999 --to 2\n  $ quoin cluster slots 42 --to 3 --no-wait',
+      '\nRequests are served while slots migrate. Ctrl-C stops only this command; the migration continues.\n\nExamples:\n  $ quoin cluster slots\n  $ quoin cluster slots 0-999 --to 2\n  $ quoin cluster slots 42 --to 3 --no-wait',
     )
     .action(async (range: SlotRange | undefined, options: SlotsOptions, command: Command) => {
       const { to, wait, json = false } = options;
@@ -114,7 +114,7 @@ export function addSlotsCommand(cluster: Command, context: CliContext): void {
         else
           printLine(
             io.stdout,
-            `Slots ${text} are moving to group ${to}, also without this command: \`quoin cluster slots\` shows how far they are.`,
+            `Slots ${text} are moving to group ${to} in the background:\`quoin cluster slots\` shows the progress.`,
           );
         if (wait && !isOver) context.exitCode = 1;
       });

@@ -121,18 +121,18 @@ export function addClusterCommand(program: Command, context: CliContext): void {
   const { io } = context;
   const cluster = program
     .command('cluster')
-    .description('look at the cluster, and change who belongs to it')
+    .description('inspect the cluster and change its membership')
     .addHelpText(
       'after',
       '\nExamples:\n  $ quoin cluster status\n  $ quoin cluster add\n  $ quoin cluster plan --remove n4\n  $ quoin cluster remove n4',
     );
 
   withHttp(cluster.command('status'))
-    .description('show nodes, versions, groups, leaders, epochs and lag, and whether all is well')
-    .option('--check', 'exit with 1 unless the cluster is healthy, or can do without the nodes of --without')
+    .description('show nodes, versions, groups, leaders, epochs, lag and health')
+    .option('--check', 'exit with 1 unless the cluster is healthy, or the nodes of --without can be stopped safely')
     .option(
       '--without <nodes>',
-      'say whether these nodes may be taken down: ids, separated by commas',
+      'report whether these nodes can be stopped safely: ids, separated by commas',
       (text: string, before: readonly string[] = []) => [...new Set([...before, ...text.split(',')])],
     )
     .option('--json', 'print a JSON object')

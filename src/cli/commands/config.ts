@@ -19,7 +19,7 @@ export function addConfigCommand(program: Command, { io }: CliContext): void {
 
   config
     .command('check')
-    .description('check a configuration file and print all that a node would run with')
+    .description('check a configuration file and print the effective settings')
     .argument('[file]', 'configuration file (YAML); without one, the defaults')
     .option('--shard <name>', 'the shard that the node keeps, in the file of a sharded store')
     .option('--set <key=value...>', 'change a key of the configuration')

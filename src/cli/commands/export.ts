@@ -36,7 +36,7 @@ export function addExportCommand(program: Command, { io }: CliContext): void {
       'only this bucket, or NAME=DATABASE to choose its database; can be given several times',
       collect,
     )
-    .option('--replace', 'remove what the databases of the server hold first')
+    .option('--replace', 'flush the target databases first')
     .option('--no-field-ttls', 'drop the TTLs of hash fields, which Redis has only from 7.4 on')
     .option('--json', 'print a JSON object')
     .addHelpText('after', HELP)

@@ -136,22 +136,22 @@ async function serve(options: FaultsCommandOptions, io: CliIo, stopAsked: Promis
 export function addFaultsCommand(program: Command, { io }: CliContext): void {
   program
     .command('faults')
-    .description('put a bad network before a node: slow, cut into pieces, or gone')
+    .description('run a proxy that injects network faults: latency, fragmentation or outages')
     .option(
       '--listen <address>',
       'where to listen, host:port or a port of 127.0.0.1 (default: a free one)',
       listenOption,
     )
-    .requiredOption('--to <address>', 'the server that it leads to, host:port', toOption)
+    .requiredOption('--to <address>', 'the upstream server, host:port', toOption)
     .option('--latency <time>', 'delay of all data', durationOption)
     .option('--jitter <time>', 'how much the latency varies, up and down', durationOption)
     .option('--bandwidth <size>', 'bytes a second', sizeOption)
-    .option('--slicer <size>', 'average size of the pieces into which data is cut', sizeOption)
-    .option('--slicer-delay <time>', 'pause after each piece', durationOption)
+    .option('--slicer <size>', 'split data into chunks of this average size', sizeOption)
+    .option('--slicer-delay <time>', 'delay after each chunk', durationOption)
     .option('--reset-peer <time>', 'reset each connection after this time', durationOption)
     .option(
       '--timeout <time>',
-      'let nothing pass, and end each connection after this time; 0: never',
+      'drop all data, and close each connection after this time; 0: never',
       durationOption,
     )
     .option('--json', 'print the ready line as JSON')

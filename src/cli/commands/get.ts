@@ -48,7 +48,7 @@ export function addGetCommand(program: Command, { io }: CliContext): void {
   withKeys(withBucket(program.command('get')))
     .description('print the value of a key, of any type; exit 1 when it does not exist')
     .argument('<key>')
-    .option('--raw', 'print the bytes of a string alone, without a line end')
+    .option('--raw', 'print only the bytes of a string, without a newline')
     .option('--json', 'print {"key", "found", "value"}, and the "type" of a collection')
     .addHelpText('after', HELP)
     .action(async (typed: string, options: GetOptions) => {

@@ -161,7 +161,7 @@ export function addImportCommand(program: Command, context: CliContext): void {
     .option('--follow', 'keep applying the writes of the server; Ctrl-C catches up and ends')
     .option('--check', 'compare both sides instead, or after --follow; exit 1 if they differ')
     .option('--bucket <database=name>', 'another bucket for a database; can be given several times', collect)
-    .option('--replace', 'remove what the buckets hold first')
+    .option('--replace', 'flush the target buckets first')
     .option('--skip-unsupported', 'leave out the keys that Quoin cannot take, instead of stopping')
     .option('--scan', 'copy by SCAN and DUMP, without asking the server for a snapshot')
     .option('--json', 'print JSON objects')

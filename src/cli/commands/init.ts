@@ -154,7 +154,7 @@ ${
   entrance === undefined
     ? `For more shards:
   quoin cluster reshard --config ${shellWord(join(shortPath(dir), first!.id, CONFIGURATION_FILE))} --add ADDRESSES`
-    : `A further machine comes in with this, once and within ${formatDuration(validFor)}:
+    : `Another machine can join with this command, once and within ${formatDuration(validFor)}:
   quoin start --join ${entrance.join} --token ${entrance.token}`
 }
 
@@ -182,14 +182,14 @@ export function addInitCommand(program: Command, { io }: CliContext): void {
   const init = program
     .command('init')
     .description(
-      'make the files of a secure cluster: certificates, configuration, an administrator, a join token',
+      'generate the files of a secure cluster: certificates, configuration, an administrator, a join token',
     )
-    .option('--dir <folder>', 'where to put them', DEFAULT_DIRECTORY)
+    .option('--dir <folder>', 'output folder', DEFAULT_DIRECTORY)
     .option('--hosts <hosts>', 'host of each node, with commas', '127.0.0.1,127.0.0.1,127.0.0.1')
     .addOption(
       new Option(
         '--shards <file>',
-        'make them for the nodes of a sharded store, which this file describes',
+        'generate them for the sharded store that this file describes',
       ).conflicts(['hosts', 'basePort']),
     )
     .option('--name <name>', 'name of the cluster', 'quoin')
@@ -199,7 +199,7 @@ export function addInitCommand(program: Command, { io }: CliContext): void {
       integerOption(1024, 63_000),
       DEFAULT_RESP_PORT,
     )
-    .addOption(durationWithDefault('--valid-for <duration>', 'how long the join token is good', ONE_DAY_MS))
+    .addOption(durationWithDefault('--valid-for <duration>', 'how long the join token is valid', ONE_DAY_MS))
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
@@ -208,14 +208,14 @@ export function addInitCommand(program: Command, { io }: CliContext): void {
     .action((options: InitOptions) => initialize(options, io));
   init
     .command('token')
-    .description('make a token that brings one machine into the cluster')
+    .description('create a join token for one machine')
     .option(
       '--dir <folder>',
-      'where quoin init has put the files, or those of the node that signs',
+      'output folder of quoin init, or the folder of the node with the CA',
       DEFAULT_DIRECTORY,
     )
-    .addOption(durationWithDefault('--valid-for <duration>', 'how long it is good', ONE_DAY_MS))
-    .option('--node <id>', 'for this node alone, which may have been in the cluster before')
+    .addOption(durationWithDefault('--valid-for <duration>', 'how long the token is valid', ONE_DAY_MS))
+    .option('--node <id>', 'only for this node, which may have been in the cluster before')
     .option('--json', 'print {"token", "expiresAt"}')
     .addHelpText('after', '\nExamples:\n  $ quoin init token --valid-for 1h\n  $ quoin init token --node n2')
     .action((options: TokenOptions) => makeToken(options, io));

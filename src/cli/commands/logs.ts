@@ -90,7 +90,7 @@ export function addLogsCommand(program: Command, { io }: CliContext): void {
     .argument('[nodes...]', 'only these, such as n1')
     .option('--dir <dir>', 'directory of the cluster', '.quoin')
     .option('-n, --lines <count>', 'last lines of each node', integerOption(1, 1_000_000), 20)
-    .option('-f, --follow', 'go on with what is logged from now on, until Ctrl-C')
+    .option('-f, --follow', 'keep printing new lines until Ctrl-C')
     .addHelpText('after', '\nExamples:\n  $ quoin logs\n  $ quoin logs n2 --lines 100\n  $ quoin logs -f')
     .action(async (ids: string[], options: LogsOptions) => {
       const { nodes } = layoutIn(options.dir);

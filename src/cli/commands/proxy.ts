@@ -26,7 +26,7 @@ interface ProxyCommandOptions {
 
 const EXAMPLES = `
 GET /v1/coordinator answers with a healthy coordinator's addresses, the next one each time; every other request is
-redirected (307) to the next one. GET /v1/proxy shows who is in the rotation.
+redirected (307) to the next one. GET /v1/proxy lists the coordinators in the rotation.
 
 Examples:
   $ quoin proxy --nodes 127.0.0.1:8001
@@ -67,7 +67,7 @@ function certificateOf(
 
 /** Reports that no coordinator answers, with the reason if one of the nodes gives it. */
 async function explainSilence(io: CliIo, seeds: readonly string[], login: Login): Promise<void> {
-  printLine(io.stderr, `no coordinator answers yet; asked are ${seeds.join(', ')}`);
+  printLine(io.stderr, `no coordinator answers yet; tried${seeds.join(', ')}`);
   const asked = seeds.map((seed) => askNode(seed, '/v1/cluster', SILENCE_MS, { login }));
   await Promise.all(asked).catch((error: unknown) => printLine(io.stderr, failureLine(error)));
 }
@@ -82,10 +82,10 @@ export function addProxyCommand(program: Command, { io }: CliContext): void {
       'HTTP addresses of one or more nodes, host:port, with commas; https://host:port where they speak TLS',
       listOption,
     )
-    .option('--user <name>', 'user to ask the nodes as, with the password in QUOIN_PASSWORD')
+    .option('--user <name>', 'user to log in to the nodes as, with the password in QUOIN_PASSWORD')
     .option(
       '--ca <file>',
-      "certificate of the nodes' authority, when they speak TLS (or QUOIN_CA; default: the system's)",
+      "CA certificate of the nodes, if they use TLS (or QUOIN_CA; default: the system's)",
     )
     .option(
       '--listen-cert <file>',

@@ -46,15 +46,15 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
     )
     .option(
       '--at <time>',
-      'of an archive: the moment to restore, in UTC unless it has an offset (default: the latest)',
+      'for an archive: the time to restore, in UTC unless it has an offset (default: the latest)',
       momentOption,
     )
-    .option('--nearest', 'with --at: when the archive does not hold that moment, the nearest one that it has')
-    .option('--replace', 'remove what the buckets hold first')
+    .option('--nearest', 'with --at: use the nearest restore point if the archive does not cover that time')
+    .option('--replace', 'flush the target buckets first')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
-      '\nBuckets that are missing are created. Keys whose time to live has passed since the backup are left out.\nWhen it was interrupted, run it again: it finishes what it began.\n\nExamples:\n  $ quoin restore monday.quoin\n  $ quoin restore monday.quoin --bucket orders=orders-monday\n  $ quoin restore monday.quoin --bucket orders --replace\n  $ quoin restore /backups/archive --at "2026-12-20 14:03:07"',
+      '\nBuckets that are missing are created. Keys whose time to live has passed since the backup are left out.\nRun an interrupted restore again to resume it.\n\nExamples:\n  $ quoin restore monday.quoin\n  $ quoin restore monday.quoin --bucket orders=orders-monday\n  $ quoin restore monday.quoin --bucket orders --replace\n  $ quoin restore /backups/archive --at "2026-12-20 14:03:07"',
     )
     .action(async (file: string, options: RestoreOptions) => {
       const { json = false, replace: replaces = false, nearest: takesNearest = false } = options;

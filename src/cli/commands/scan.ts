@@ -53,7 +53,7 @@ export function addScanCommand(program: Command, { io }: CliContext): void {
       'print the keys of a bucket, one on each line; those with line feeds are quoted. They are in no particular order, unless one of --values, --from, --to and --reverse is given',
     )
     .argument('[prefix]', 'only keys that start with this', '')
-    .option('--values', 'print each value behind its key and a tab; of a collection its type and size')
+    .option('--values', 'print each value after its key and a tab; for a collection, its type and size')
     .option('--from <key>', 'begin with this key')
     .option('--to <key>', 'end before this key')
     .option('--reverse', 'begin with the last key')

@@ -23,7 +23,7 @@ Examples:
 export function addSimCommand(program: Command, context: CliContext): void {
   program
     .command('sim')
-    .description('run a whole cluster under a seed, with faults, and check its promises')
+    .description('simulate a cluster with faults, from a seed, and check its guarantees')
     .usage('[options]')
     .argument('[options...]')
     .allowUnknownOption()

@@ -46,7 +46,10 @@ Examples:
   $ quoin start --config quoin.yaml --set log.level=debug storage.checkpointInterval=30s`;
 
 const SERVING_POLL_MS = 20;
-/** A node that finds damage in its files restarts itself to repair them. This is the limit of such restarts, unless the node has run for LONG_MS in between. */
+/**
+ * A node that finds damage in its files restarts itself to repair them. This is the limit of such restarts, unless the node has
+ * run for `LONG_MS` in between.
+ */
 const MOST_REPAIRS = 10;
 const LONG_MS = 10 * 60_000;
 
@@ -151,25 +154,25 @@ export function addStartCommand(program: Command, context: CliContext): void {
     )
     .option(
       '--token <token>',
-      'with --join: come in as a new machine, with a token of quoin init; writes quoin.yaml unless --config names a file',
+      'with --join: join as a new machine, with a token from quoin init; writes quoin.yaml unless --config names a file',
     )
     .option(
       '--rejoin <instance>',
       'if the node was removed while it ran as another instance, such as a pod with another UID: move its data aside and join as a new node',
     )
-    .option('--spare', 'store nothing until this node takes the place of another (quoin cluster replace)')
+    .option('--spare', 'start as a spare, which stores nothing until it replaces a node (quoin cluster replace)')
     .option(
       '--accept-copy',
       'take over a copy of the data directory of another node; the keys of this node come from there as they are now',
     )
     .option(
-      '--skip-command <place...>',
-      'do not apply a logged command that stops every node; give all nodes the place that their error names',
+      '--skip-command <position...>',
+      'do not apply a logged command that stops every node; give all nodes the position from their error message',
     )
     .option('--set <key=value...>', 'change a key of the configuration')
     .option(
       '--restart',
-      'run the node in a process of its own with the settings for servers, and start it again when that crashes',
+      'run the node in a child process with server settings, and restart it after a crash',
     )
     .option('--json', 'print the ready line as JSON')
     .addHelpText('after', EXAMPLES)

@@ -89,10 +89,10 @@ async function serve(options: SupervisorOptions, io: CliIo): Promise<void> {
 export function addSupervisorCommand(program: Command, { io }: CliContext): void {
   program
     .command('supervisor')
-    .description('run nodes and load on this machine for others')
+    .description('run nodes and load generators on this machine for remote clients')
     .option('--listen <address>', 'where to listen for gRPC, host:port', '127.0.0.1:9500')
     .option('--dir <dir>', "where the nodes' data is kept", '.quoin-supervisor')
-    .option('--config <file>', 'a configuration whose security.tls and security.users hold here')
+    .option('--config <file>', 'a configuration whose security.tls and security.users apply here')
     .option('--json', 'print the ready line as JSON')
     .addHelpText('after', EXAMPLES)
     .action((options: SupervisorOptions) => serve(options, io));

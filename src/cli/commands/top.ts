@@ -17,8 +17,8 @@ const PRINTED_COLUMNS = 80;
 
 export function addTopCommand(program: Command, { io }: CliContext): void {
   withHttp(program.command('top'))
-    .description('show what the cluster does at present, as the dashboard does, until Ctrl-C')
-    .addOption(durationWithDefault('--every <duration>', 'how often to look', 2000))
+    .description('show live cluster activity, like the dashboard, until Ctrl-C')
+    .addOption(durationWithDefault('--every <duration>', 'refresh interval', 2000))
     .option('--json', 'print a JSON object on one line, once')
     .addHelpText(
       'after',

@@ -11,8 +11,8 @@ import { runUp, type UpSwitches } from '../up/supervise.js';
 
 const EXAMPLES = `
 Node i (from 1) listens for Redis clients on port 7000+i, for HTTP on 8000+i and for its peers on 9000+i. Nodes that
-only coordinate are called c1, c2, ..., those that keep logs alone l1, l2, ...; they take the ports after the others'. The proxy
-of the preset memory listens on 8000. What a directory was made with holds for each later start with it; options need not be repeated.
+only coordinate are called c1, c2, ..., log-only nodes l1, l2, ...; they take the ports after the others'. The proxy
+of the preset memory listens on 8000. A directory remembers the options that it was created with, so they need not be repeated.
 
 Examples:
   $ quoin up
@@ -39,12 +39,12 @@ export function addUpCommand(program: Command, { io }: CliContext): void {
     .option('--preset <name>', `${PRESET_HELP} (default: ${DEFAULT_PRESET})`)
     .option(
       '--coordinators <count>',
-      'nodes that only coordinate, beside these (default: as the preset has)',
+      'additional nodes that only coordinate (default: from the preset)',
       integerOption(0, 32),
     )
     .option(
       '--log-nodes <count>',
-      'nodes that vote and keep logs, and hold no data, beside these: two nodes and one of them survive the loss of any one',
+      'additional log-only nodes, which vote but hold no data: two data nodes and one log node survive the loss of any one',
       integerOption(0, 32),
     )
     .option(
@@ -54,12 +54,12 @@ export function addUpCommand(program: Command, { io }: CliContext): void {
     )
     .option(
       '--tls',
-      'encrypt the connections of all nodes, and let in only who logs in: the files for this go beside the data',
+      'encrypt all connections and require a login; certificates are stored beside the data',
     )
     .option('--ephemeral', 'keep the data in a temporary directory that is removed at the end')
     .option('--detach', 'return when all nodes serve and leave them running; see ps, logs and stop')
     .addOption(new Option('--remove-data').hideHelp())
-    .option('--restart', 'bring a node back when it dies')
+    .option('--restart', 'restart a node when it dies')
     .option('--set <key=value...>', 'change a key of every node’s configuration')
     .option('--json', 'print one line of JSON when all nodes serve')
     .addHelpText('after', EXAMPLES)

@@ -68,7 +68,7 @@ function withUsers(command: Command): Command {
   return withConnection(command).addOption(
     new Option(
       '--data-dir <dir>',
-      "ask the node that runs in this directory, on this machine: it needs no login from a user who may read the node's files",
+      "connect to the local node that runs in this directory; read access to its files replaces the login",
     ).conflicts(['url', 'user']),
   );
 }
@@ -181,7 +181,7 @@ export function addUserCommand(program: Command, { io }: CliContext): void {
     .option('--admin', 'give all rights')
     .option(
       '--password-file <file>',
-      'read the password there, - is standard input (default: make one and print it)',
+      'read the password from this file, - is standard input (default: make one and print it)',
     )
     .option('--replace', 'set rules and password of a user that exists')
     .option('--json', 'print {"added", "password"}')
@@ -217,7 +217,7 @@ export function addUserCommand(program: Command, { io }: CliContext): void {
   user
     .command('hash')
     .description('print the hash of a password, for security.users of a configuration file')
-    .option('--password-file <file>', 'read the password there (default: standard input)')
+    .option('--password-file <file>', 'read the password from this file (default: standard input)')
     .addHelpText('after', '\nExamples:\n  $ quoin user hash < password.txt')
     .action((options: Pick<AddOptions, 'passwordFile'>) => printHash(options, io));
 }

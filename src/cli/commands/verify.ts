@@ -47,7 +47,7 @@ export function addVerifyCommand(program: Command, context: CliContext): void {
   const { io } = context;
   program
     .command('verify')
-    .description("check a stopped node's files; exit 1 and a line for each damage")
+    .description("check a stopped node's files; print each damaged location and exit 1 if there is any")
     .argument('<dir>', 'data directory of the node (node.dataDir)')
     .option('--json', 'print a JSON object')
     .addHelpText(

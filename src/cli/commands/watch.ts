@@ -29,14 +29,14 @@ export function addWatchCommand(program: Command, { io }: CliContext): void {
     .argument('[prefix]', 'only keys that start with this', '')
     .option(
       '--after <position>',
-      'go on behind the change with this position; 0: begin with the present keys',
+      'resume after the change at this position; 0 starts with the current keys',
     )
     .option('--limit <count>', 'end after this many changes', integerOption(1, 999_999_999))
     .option('--json', 'print each change as JSON, with its position')
     .addHelpText(
       'after',
       `
-After 'reset' earlier lines do not count any more, and all present keys follow.
+After 'reset', discard earlier lines: a snapshot of all current keys follows.
 
 Examples:
   $ quoin watch user:

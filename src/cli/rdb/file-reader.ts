@@ -177,7 +177,7 @@ export class RdbFileReader {
     if (rest.startsWith('*'))
       throw this.#damaged('is an append-only file', 'Load it into Redis, and import from that server.');
     if (rest !== '' && !TRANSFER_MARK.test(rest))
-      throw this.#damaged(`has more data behind its end, from byte ${cursor.position} on`);
+      throw this.#damaged(`has more data after its end, from byte ${cursor.position} on`);
   }
 }
 

@@ -27,7 +27,7 @@ export interface RedisOptions {
 
 export function withRedis(command: Command): Command {
   return command
-    .option('--redis-ca <file>', 'certificate of the authority of Redis, for rediss://')
+    .option('--redis-ca <file>', 'CA certificate of Redis, for rediss://')
     .option('--redis-cert <file>', 'client certificate, if Redis asks for one')
     .option('--redis-key <file>', 'its private key (default: in the file of --redis-cert)');
 }
@@ -58,7 +58,7 @@ export function parseRedisUrl(text: string, options: RedisOptions, io: CliIo): R
   const typed = loginIn(url);
   // REDISCLI_AUTH is not used, because the client.env of a secure cluster puts the password of Quoin there.
   const password = typed.password || (io.environment.QUOIN_REDIS_PASSWORD ?? '');
-  // As in redis-cli, a single word before the @ is the password.
+  // As in redis-cli, a login without a colon before the @ is the password.
   const login = password === '' ? { username: '', password: typed.username } : { ...typed, password };
   const { redisCa: ca = '', redisCert: cert = '', redisKey: key = cert } = options;
   const files = tlsFilesOf({ ca, cert, key }, io, '--redis-');

@@ -149,7 +149,7 @@ export function drawTop(
     { text: `cluster ${visibleLine(name) || '-'}, epoch ${epoch ?? '-'}` },
     ...wrapped(verdict.text, columns, verdict.healthy ? 'good' : 'bad'),
     ...backups.map((backup) => ({ text: backupText(backup) })),
-    ...(failure === '' ? [] : wrapped(`no answer, these are earlier figures: ${failure}`, columns, 'bad')),
+    ...(failure === '' ? [] : wrapped(`no response, showing earlier statistics:${failure}`, columns, 'bad')),
     EMPTY,
     ...(rates === undefined ? [] : rateLines(rates, columns)),
   ];

@@ -219,7 +219,7 @@ class LocalCluster {
 
   #whereLogsAre(path: string): string {
     if (this.#options.ephemeral === true)
-      return 'Its log went with the data: start without --ephemeral to keep it.';
+      return 'Its log was removed with the data:start without --ephemeral to keep it.';
     return `Its log is ${path}.`;
   }
 

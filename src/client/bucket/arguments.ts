@@ -105,7 +105,7 @@ export function ttlOf(options: ExpiryOptions | undefined): number | undefined {
 export function tokenOf(options: ChangeOptions | undefined): number | undefined {
   const token = options?.token;
   if (token === undefined || (Number.isSafeInteger(token) && token > 0)) return token;
-  throw new QuoinError('WRONG_ARGUMENTS', 'token must be the number that a lock has given out');
+  throw new QuoinError('WRONG_ARGUMENTS', 'token must be a fencing token issued by a lock');
 }
 
 /** Validates the amount that `increment` adds. */

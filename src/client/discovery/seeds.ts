@@ -79,7 +79,7 @@ function replyTo(client: RespClient, question: readonly RespArgument[]): Promise
   });
 }
 
-/** The facts for a node that rejects the commands that ask for them. */
+/** The result for a node that rejects the commands that ask for its information. */
 const NO_FACTS: NodeFacts = { http: undefined, clusterId: undefined, serves: false };
 
 /**
@@ -106,7 +106,7 @@ export async function askSeed(
         if (code === 'NOT_AUTHENTICATED') throw failure;
         if (code === 'UNREACHABLE')
           throw new QuoinError(code, `${host}:${port}: ${message}`, { cause: error, remedy });
-        // A starting node may reject both the login and the request for facts, and still respond over HTTP.
+        // A starting node may reject both the login and the request for its information, and still respond over HTTP.
         if (error instanceof RespError || code === 'STARTING') return NO_FACTS;
         throw error;
       });

@@ -271,7 +271,7 @@ export class Caller implements Transports {
       else if (this.#heldBytes + sizeBytes > LIMITS.maxClientBytes)
         reject(new QuoinError('OVERLOADED', 'the calls in flight hold too many bytes'));
       else if (waiting >= LIMITS.maxClientQueue)
-        reject(new QuoinError('OVERLOADED', 'too many calls wait for their turn'));
+        reject(new QuoinError('OVERLOADED', 'too many calls are queued'));
       else {
         const nowMs = performance.now();
         const deadlineMs = nowMs + this.#options.timeoutMs;

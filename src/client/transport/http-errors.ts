@@ -9,7 +9,7 @@ export function isErrorCode(value: unknown): value is ErrorCode {
   return typeof value === 'string' && Object.hasOwn(ERRORS, value);
 }
 
-/** An answer's body as a JSON object; undefined when it is not one. */
+/** Parses a response body as a JSON object. Returns undefined when it is not one. */
 export function jsonObjectOf(body: Buffer): Readonly<Record<string, unknown>> | undefined {
   try {
     const value: unknown = JSON.parse(body.toString('utf8'));

@@ -34,7 +34,7 @@ export interface MessageListener {
   received(message: readonly RespValue[]): void;
 }
 
-/** A request that was sent and waits for its answer. */
+/** A request that was sent and waits for its reply. */
 export interface PendingRequest {
   /** Set when it is sent, by the clock of `performance.now`. */
   sentAtMs: number;
@@ -188,7 +188,7 @@ export class RespClient {
     return formatAddress(localAddress, localPort);
   }
 
-  /** Requests that wait for their answers. */
+  /** The number of requests that wait for their replies. */
   get pending(): number {
     return this.#waiting.length - this.#first;
   }

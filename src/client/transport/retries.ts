@@ -2,9 +2,9 @@
  * Retries a call on one node after another until one responds, in rounds with exponential backoff between them.
  *
  * A write with an unknown outcome is retried under its idempotency key (`stamp`). Eventual buckets deduplicate by the version in
- * the stamp, but a stamp may have none: a retry would then be a newer write and overwrite what others wrote in between. So before
- * such a write is retried, a node is asked for the kind of bucket. The result is not cached: a call without failures pays nothing
- * for it, and a bucket's name may be reused for another kind.
+ * that key, but it may have none: a retry would then be a newer write and overwrite what others wrote in between. So before such
+ * a write is retried, a node is asked for the kind of bucket. The result is not cached: a call without failures pays nothing for
+ * it, and a bucket's name may be reused for another kind.
  *
  * Invariants: a call has one attempt in flight at a time; a write that may have been applied is retried only where the retry is
  * recognized.

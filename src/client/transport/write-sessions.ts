@@ -81,7 +81,7 @@ export class WriteStamp {
     this.#version = this.#versions.next(version);
   }
 
-  /** Returns the stamp as HTTP headers for an attempt that is sent now. */
+  /** Returns the request id as HTTP headers for an attempt that is sent now. */
   headers(): Readonly<Record<string, string>> {
     return {
       'quoin-session': this.#session.id,
@@ -91,7 +91,7 @@ export class WriteStamp {
     };
   }
 
-  /** Writes the stamp as `STAMP_WORDS` arguments of a RESP request. */
+  /** Writes the request id as `STAMP_WORDS` arguments of a RESP request. */
   write(writer: RequestWriter): void {
     writer.encoded(this.#session.option);
     writer.number(this.#sequence);

@@ -34,7 +34,7 @@ export function BucketSelect({ children }: { readonly children: (bucket: Bucket)
           </span>
         )}
       </div>
-      {bucket === undefined ? <p class="card empty">There is no bucket of this name.</p> : children(bucket)}
+      {bucket === undefined ? <p class="card empty">There is no bucket with this name.</p> : children(bucket)}
     </>
   );
 }

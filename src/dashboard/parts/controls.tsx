@@ -114,7 +114,7 @@ export function DeleteButton({ label, isBusy, onDelete }: DeleteProps) {
         disabled={isBusy}
         onClick={() => void onDelete().then(() => ask(false))}
       >
-        Delete for good
+        Delete permanently
       </button>
       <button type="button" class="quiet" onClick={() => ask(false)}>
         Keep

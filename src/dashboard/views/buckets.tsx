@@ -13,7 +13,7 @@ const REPLICATIONS: Readonly<Record<string, string>> = {
   raft: 'One leader in each group orders all writes.',
   mencius: 'Every member of a group takes writes; all see one order.',
   primary: 'One primary in each group orders all writes, and its replicas follow.',
-  quorum: 'Every replica takes writes, also in a cut network; the latest write wins.',
+  quorum: 'Every replica takes writes, even during a network partition; the latest write wins.',
 };
 
 /** Properties that are not listed, because they are shown elsewhere or repeat another one in a different unit. */
@@ -24,13 +24,13 @@ const HIDDEN = new Set([
 
 const NAMES: Readonly<Record<string, string>> = {
   ttl: 'time to live',
-  n: 'copies (n)',
-  r: 'asked by reads (r)',
-  w: 'awaited by writes (w)',
-  acks: 'awaited by writes',
-  maxIdle: 'goes unless used for',
-  maxMemory: 'memory at most',
-  readRepair: 'repair by reads',
+  n: 'replicas (n)',
+  r: 'read quorum (r)',
+  w: 'write quorum (w)',
+  acks: 'replica acks per write',
+  maxIdle: 'maximum idle time',
+  maxMemory: 'memory limit',
+  readRepair: 'read repair',
   hintedHandoff: 'hinted handoff',
   antiEntropy: 'anti-entropy',
   firstFound: 'first found wins',
@@ -77,7 +77,7 @@ function BucketCard({ bucket, usage }: { readonly bucket: Bucket; readonly usage
           <dd>{engine}</dd>
         </div>
         <div>
-          <dt>keys live</dt>
+          <dt>key placement</dt>
           <dd>{keys}</dd>
         </div>
         {options.map(([option, value]) => (

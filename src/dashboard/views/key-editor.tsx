@@ -40,7 +40,7 @@ function NewKey({ opened }: KeyProps) {
   const { value: content } = opened.content;
   return (
     <>
-      <p class="muted facts">There is no such key. Saving makes it.</p>
+      <p class="muted facts">There is no such key. Saving creates it.</p>
       {opened.bucket.linearizable && (
         <select
           aria-label="Type"
@@ -113,7 +113,7 @@ function StringView({ opened, content }: KeyProps & { readonly content: StringCo
         <div class="actions">
           {stored.sizeBytes <= MAX_EDITED_BYTES && (
             <button type="button" disabled={isBusy} onClick={() => void opened.readWhole()}>
-              Show all of it
+              Show the whole value
             </button>
           )}
           <Download opened={opened} />
@@ -134,7 +134,7 @@ function StringView({ opened, content }: KeyProps & { readonly content: StringCo
       <TextField
         label="Time to live"
         text={opened.ttl}
-        placeholder={stored === undefined ? 'that of the bucket' : unchanged}
+        placeholder={stored === undefined ? 'bucket default' : unchanged}
         title={TTL_HINT}
       />
       <div class="actions">

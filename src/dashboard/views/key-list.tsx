@@ -133,7 +133,7 @@ export function KeyList({ search, isFolded, opened }: ListProps) {
           Searching …
         </p>
       )}
-      {isEmpty && <p class="empty">{prefix === '' ? 'This bucket is empty.' : 'No key begins like that.'}</p>}
+      {isEmpty && <p class="empty">{prefix === '' ? 'This bucket is empty.' : 'No key has this prefix.'}</p>}
       {!isBusy.value && hasMore.value && (
         <button type="button" onClick={() => void search.more()}>
           Show more

@@ -56,13 +56,13 @@ function SearchForm({ prefix }: { readonly prefix: string }) {
         <input
           type="search"
           aria-label="Beginning of the key"
-          placeholder="Key, or how it begins"
+          placeholder="Key or prefix"
           autocapitalize="off"
           spellcheck={false}
           value={prefix}
           onInput={({ currentTarget }) => select({ prefix: currentTarget.value }, 'replace')}
         />
-        <button type="submit" title="Open exactly this key, also one that does not exist yet">
+        <button type="submit" title="Open exactly this key, even if it does not exist yet">
           Open
         </button>
       </form>

@@ -32,7 +32,7 @@ export function LoginView() {
   return (
     <form class="login card" onSubmit={(event) => void submit(event)}>
       <h2>Log in</h2>
-      <p class="muted">This cluster has users. What you can see and do here is what your user may.</p>
+      <p class="muted">This cluster has users. Your permissions decide what you can see and do here.</p>
       <label>
         User
         <input

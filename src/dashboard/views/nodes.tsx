@@ -117,7 +117,7 @@ export function NodesView() {
           ))}
         </tbody>
       </table>
-      {found.length === 0 && <p class="empty">No node is like that.</p>}
+      {found.length === 0 && <p class="empty">No node matches.</p>}
     </section>
   );
 }

@@ -32,12 +32,12 @@ function Troubles({ verdict, remarks }: Overview) {
             ))}
           </ul>
           {verdict.troubles.length === 0 && <p>{verdict.text}</p>}
-          <p>At present {describeAbilities(verdict.buckets)}.</p>
+          <p>Currently {describeAbilities(verdict.buckets)}.</p>
         </Notice>
       )}
       {remarks.length > 0 && (
         <details class="remarks">
-          <summary>{plural(remarks.length, 'remark')} of the nodes</summary>
+          <summary>{plural(remarks.length, 'warning')} from the nodes</summary>
           <ul>
             {remarks.map(({ node, text }) => (
               <li key={`${node} ${text}`}>
@@ -220,14 +220,14 @@ function Changes({ verdict, moves, backups }: Overview) {
     <section class="card changes">
       <h2>In progress</h2>
       {moving === undefined && others.length === 0 && backups.length === 0 && (
-        <p class="muted">Nothing moves.</p>
+        <p class="muted">Nothing is in progress.</p>
       )}
       {others.map((change) => (
         <p key={change}>{change}</p>
       ))}
       {moving !== undefined && (
         <Progress
-          label="Slots move to other groups"
+          label="Slot migration"
           share={movedSlots / (movedSlots + movingSlots)}
           detail={moving}
         />

@@ -59,7 +59,7 @@ export function SlowLogView() {
       </div>
       {missingNodes.length > 0 && (
         <p class="waiting facts">
-          Not included, because down or of an older release: {missingNodes.join(', ')}.
+          Not included (down, or running an older release): {missingNodes.join(', ')}.
         </p>
       )}
       {rows.length === 0 ? (

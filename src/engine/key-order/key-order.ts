@@ -18,7 +18,7 @@ const ADDED_KEYS = 2000;
 export class KeyOrder implements OrderedKeys {
   readonly #engine: Engine;
   protected readonly tree: KeyTree;
-  /** The tree has the keys of all tokens below this one. 0 means that building has not begun, so changes need not be tracked. */
+  /** The tree has the keys of all key hashes below this one. 0 means that building has not begun, so changes need not be tracked. */
   #builtTo = 0;
 
   /** `pages` is an engine used only for the tree's pages. */
@@ -102,12 +102,12 @@ export class KeyOrder implements OrderedKeys {
     this.#builtTo = 0;
   }
 
-  /** Returns the part of a key's token that locates it within its slot. */
+  /** Returns the part of a key hash that locates the key within its slot. */
   protected hashKey(key: Buffer): number {
     return hash32(key);
   }
 
-  /** Adds the next keys, in the order of their tokens. */
+  /** Adds the next keys, in key hash order. */
   #build(): void {
     if (this.#builtTo === 0) this.tree.begin();
     const keys: { readonly token: number; readonly key: Buffer }[] = [];

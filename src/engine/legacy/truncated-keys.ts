@@ -13,7 +13,7 @@ export const KEY_LENGTH_END = 2 ** 17;
 /** Disk engines store a hash of keys from this length on. Without it a truncated key cannot be told from a damaged one. */
 const HASHED_KEY_BYTES = 1901;
 
-/** Returns whether an undamaged key of a bucket is only the beginning of the key that has this token. */
+/** Returns whether an undamaged key of a bucket is only the beginning of the key that has this key hash. */
 export function isTruncatedKey(token: number, key: Buffer): boolean {
   if (key.length < HASHED_KEY_BYTES) return false;
   return [SPREAD, placesOf({ slot: slotOfToken(token) })].every((places) => places.tokenOf(key) !== token);

@@ -9,7 +9,7 @@ const MEANINGS: ReadonlyMap<number, readonly [ErrorCode, string]> = new Map([
   // Internal errors of LMDB that only damaged pages can cause during a write.
   [-30798, ['CHECKPOINT_DAMAGED', 'the data file lacks pages that it refers to']],
   [-30787, ['CHECKPOINT_DAMAGED', 'the trees of the data file are too deep']],
-  [-30786, ['CHECKPOINT_DAMAGED', 'a page of the data file has less room than it claims']],
+  [-30786, ['CHECKPOINT_DAMAGED', 'a page of the data file has less free space than it claims']],
   [-30782, ['CHECKPOINT_DAMAGED', 'the data file was found damaged while it was written to']],
   [-30779, ['CHECKPOINT_DAMAGED', 'the pages of the data file contradict each other']],
   [-30793, ['FOREIGN_DIRECTORY', 'the data file is not one of LMDB']],

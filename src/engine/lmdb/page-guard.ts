@@ -90,8 +90,8 @@ export class PageGuard {
   }
 
   /**
-   * To be called before a scan that begins at this key, and again before it leaves an entry whose token is not below the returned
-   * one. `times` is the number of earlier calls by this scan.
+   * To be called before a scan that begins at this key, and again before it leaves an entry whose key hash is not below the
+   * returned one. `times` is the number of earlier calls by this scan.
    */
   beforeScan(database: string, key: Buffer, times: number): number {
     if (this.isDone) return Number.POSITIVE_INFINITY;

@@ -2,7 +2,7 @@
  * Checks pages of an open store directly in the file, because LMDB trusts them.
  *
  * - A damaged page silently hides keys. So for a key that LMDB has not found every page on the way is verified, and so are the
- *   keys next to the position where the key would be, which is possible because a bucket's tokens are derived from its keys.
+ *   keys next to the position where the key would be, which is possible because a bucket's key hashes are derived from its keys.
  *   These keys must also be in the range that the parent pages give, because the page may belong to another table.
  * - LMDB writes a changed page to another location, and frees the old one by the number that is written on it. A damaged number may
  *   be that of a page in use, which would then be overwritten. So headers are checked before a write.
@@ -58,7 +58,7 @@ export class PageSearch {
 
   /**
    * Throws CHECKPOINT_DAMAGED if the key exists after all, or if damage makes that uncertain. `places` maps the database's keys
-   * to their tokens.
+   * to their key hashes.
    */
   requireAbsent(database: string, storedKey: Buffer, places: KeyPlaces): void {
     this.#reporting(() => this.#requireAbsent(database, storedKey, places));

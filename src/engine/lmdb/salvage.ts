@@ -8,7 +8,7 @@
  * Invariants:
  * - a record is returned only when its checksum is right and its page is intact;
  * - all data that may be missing is reported: single records by key where their keys are intact, everything else as a range of
- *   tokens between the readable records.
+ *   key hashes between the readable records.
  */
 import { QuoinError } from '../../base/errors.js';
 import { TOKEN_END } from '../../base/slots.js';
@@ -101,9 +101,9 @@ export class SalvagedFile {
     return { found, isWhole };
   }
 
-  /** The records of a table, in the order of their tokens. */
+  /** Yields the records of a table in key hash order. */
   *records(table: string, database: string, { onRecord, onRange }: TableDamage): Generator<DiskWrite> {
-    // Records are missing from this token on.
+    // Records are missing from this key hash on.
     let gapFrom: number | undefined;
     let nextToken = 0;
     const places = placesOfTable(table);
@@ -124,7 +124,7 @@ export class SalvagedFile {
           Buffer.from(part.data()),
         );
         write = { token: tokenOfDiskKey(part.key), key, ...record };
-        // No checksum protects the token.
+        // No checksum protects the key hash.
         if (isTruncated !== true && places !== undefined && places.tokenOf(key) !== write.token) {
           gapFrom ??= nextToken;
           continue;

@@ -1,4 +1,4 @@
-/** Walks the entries of an ordered index in the order of (token, key), from a token on. Valid until the next write. */
+/** Walks the entries of an ordered index in the order of (key hash, key), from a key hash on. It is valid until the next write. */
 import { SLOT_COUNT } from '../../base/slots.js';
 import type { RecordStore } from './record-store.js';
 import {
@@ -20,7 +20,7 @@ export class IndexCursor {
   #nextSlot: number;
   /** The current entry's reference; 0 past the end. */
   reference = 0;
-  /** The current entry's token. */
+  /** The current entry's key hash. */
   token = 0;
 
   constructor(roots: readonly (Root | undefined)[], records: RecordStore, fromToken: number) {
@@ -30,7 +30,7 @@ export class IndexCursor {
     this.#enterNextSegment();
     const segment = this.#segment;
     if (segment !== undefined && fromToken > firstTokenOf(segment)) {
-      // Entries are at their home position or right of it: none before this one can have the token or a later one.
+      // Entries are at their home position or right of it: none before this one can have the key hash or a later one.
       this.#at = (homeOf(tagOf(segment, fromToken), segment.capacity) << 1) - 2;
     }
     this.next();

@@ -190,7 +190,7 @@ export class MemoryEngine implements Engine {
 
   /**
    * Copies records from `fromToken` on into a list of writes, up to about this number and size, but never separates keys with
-   * equal tokens. Returns the token to continue with.
+   * equal key hashes. Returns the key hash to continue with.
    */
   gatherWrites(
     fromToken: number,

@@ -1,16 +1,16 @@
 /**
- * An ordered hash table from (token, key) to record references, without a JavaScript object for each key.
+ * An ordered hash table from (key hash, key) to record references, without a JavaScript object for each key.
  *
- * Idea: linear probing in which a key's home position grows with its token and every run of entries is kept sorted (after Amble
+ * Idea: linear probing in which a key's home position grows with its key hash and every run of entries is kept sorted (after Amble
  * and Knuth, "Ordered hash tables", 1974, and Celis, "Robin Hood hashing", 1986). A look-up is a hash look-up, and a scan from a
- * token is a walk through the array. There is no wrap-around: entries that overflow the last home position continue in a tail.
+ * key hash is a walk through the array. There is no wrap-around: entries that overflow the last home position continue in a tail.
  *
- * Tokens are spread over segments, each with its own array for an aligned range of 2^depth slots (as in Fagin et al., "Extendible
- * hashing", 1979, with slots as the hash prefix). A segment that has grown large, or whose keys crowd in a few of its slots,
- * splits in two; a segment of a single slot grows in steps. So every pause is short. The hash within a slot is uniform, so
+ * Key hashes are spread over segments, each with its own array for an aligned range of 2^depth slots (as in Fagin et al.,
+ * "Extendible hashing", 1979, with slots as the hash prefix). A segment that has grown large, or whose keys crowd in a few of its
+ * slots, splits in two; a segment of a single slot grows in steps. So every pause is short. The hash within a slot is uniform, so
  * probing stays short even when all keys are in one slot.
  *
- * The token's bits below an entry's tag are in the record; `segment.ts` has the invariants of a segment.
+ * The key hash's bits below an entry's tag are in the record; `segment.ts` has the invariants of a segment.
  */
 import { TOKENS_PER_SLOT } from '../../base/slots.js';
 import { IndexCursor } from './index-cursor.js';
@@ -77,7 +77,7 @@ export class OrderedIndex {
     return root === undefined ? undefined : root.segments[(slot & (ROOT_SLOTS - 1)) >>> root.shift];
   }
 
-  /** The reference stored for a token and key; 0 when there is none. */
+  /** The reference stored for a key hash and key; 0 when there is none. */
   find(token: number, key: Uint8Array): number {
     const segment = this.#segmentOf(token);
     if (segment === undefined) return 0;
@@ -123,7 +123,7 @@ export class OrderedIndex {
   }
 
   /**
-   * Finds a token and key and remembers the position for the following call of `replaceFound`, `removeFound` or `insertSought`.
+   * Finds a key hash and key and remembers the position for the following call of `replaceFound`, `removeFound` or `insertSought`.
    * Returns the reference; 0 when there is none.
    */
   seek(token: number, key: Uint8Array): number {
@@ -156,7 +156,7 @@ export class OrderedIndex {
     this.#segment!.entries[this.#position * 2 + 1] = reference;
   }
 
-  /** Inserts a reference at the position where `seek` found none. Token and key must be the ones passed to `seek`. */
+  /** Inserts a reference at the position where `seek` found none. Key hash and key must be the ones passed to `seek`. */
   insertSought(token: number, key: Uint8Array, reference: number): void {
     let segment = this.#segment ?? this.#newRoot(token);
     for (;;) {

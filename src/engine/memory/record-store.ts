@@ -10,7 +10,7 @@
  * value.
  *
  *     word 0   version, low 32 bits
- *     word 1   version, high 21 bits | bit 52 of the expiry | bit 16 of the key's length | low 9 bits of the token
+ *     word 1   version, high 21 bits | bit 52 of the expiry | bit 16 of the key's length | low 9 bits of the key hash
  *     word 2   expiry, low 32 bits
  *     word 3   bits 32 to 47 of the expiry | the key's length, low 16 bits
  *     word 4   the value's length, 28 bits; all ones: a tombstone | bits 48 to 51 of the expiry
@@ -129,7 +129,7 @@ export class RecordStore {
     return reference;
   }
 
-  /** Replaces a record of the same token and key, in place when it fits its cell exactly; returns its reference. */
+  /** Replaces a record of the same key hash and key, in place when it fits its cell exactly; returns its reference. */
   replace(
     reference: number,
     token: number,
@@ -259,7 +259,7 @@ export class RecordStore {
     return this.wordsOf(reference)[wordIndex(reference)]!;
   }
 
-  /** The low nine bits of the token, as given when the record was stored. */
+  /** The low nine bits of the key hash, as given when the record was stored. */
   tokenBits(reference: number): number {
     return this.wordsOf(reference)[wordIndex(reference) + 1]! >>> TOKEN_SHIFT;
   }
@@ -316,8 +316,8 @@ export class RecordStore {
   }
 
   /**
-   * Compares a record with a token and key of the same high token bits: by the token's low bits, then by the key's
-   * bytes. Negative when the record comes first.
+   * Compares a record with a key hash and key, where both key hashes have the same high bits: by the low bits of the key hash,
+   * then by the key's bytes. The result is negative when the record comes first.
    */
   compare(reference: number, token: number, key: Uint8Array): number {
     const words = this.wordsOf(reference);

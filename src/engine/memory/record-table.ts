@@ -1,6 +1,6 @@
 /**
- * A table of records in memory, ordered by (token, key): the ordered index over the record store. The memory engine uses one, and
- * so does every generation of a ledger, with tombstones for keys removed from the layers below.
+ * A table of records in memory, ordered by (key hash, key): the ordered index over the record store. The memory engine uses one,
+ * and so does every generation of a ledger, with tombstones for keys removed from the layers below.
  *
  * Invariant: a reference is valid until the next write to the table.
  */
@@ -194,7 +194,7 @@ export class RecordTable {
 
   /**
    * Moves up to `maxRecords` records out of sparse slabs to free their memory; returns the number of moved records. Every
-   * record's token must be derivable from its key with `places`.
+   * record's key hash must be derivable from its key with `places`.
    */
   compact(maxRecords: number, places: KeyPlaces): number {
     return this.#records.compact(maxRecords, (from, to) => {
@@ -202,7 +202,7 @@ export class RecordTable {
       const token = places.tokenOf(key);
       invariant(
         this.#index.seek(token, key) === from,
-        'a record is not at the place that follows from its key',
+        'a record is not at the position that follows from its key',
       );
       this.#index.replaceFound(to);
       this.order?.moved(slotOfToken(token), from, to);

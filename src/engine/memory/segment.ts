@@ -1,23 +1,23 @@
 /**
  * One segment of the ordered index: the entries of an aligned range of slots in one array, and their layout.
  *
- * An entry is two 32-bit words: the top 32 bits of the token within the segment's range (the tag), and the record's reference;
+ * An entry is two 32-bit words: the top 32 bits of the key hash within the segment's range (the tag), and the record's reference;
  * reference 0 means empty.
  *
  * Invariants:
- * - entries are in the order of (token, key); each at its home position or right of it, with no gap in between;
+ * - entries are in the order of (key hash, key); each at its home position or right of it, with no gap in between;
  * - the last position is always empty, so that every walk ends.
  */
 import { invariant } from '../../base/errors.js';
 import { SLOT_COUNT, TOKENS_PER_SLOT } from '../../base/slots.js';
 
-/** Slots of one root segment: 2^7, because records keep nine low token bits (seven and the two below the hash). */
+/** Slots of one root segment: 2^7, because records keep nine low key hash bits (seven and the two below the hash). */
 export const ROOT_DEPTH = 7;
 export const ROOT_SLOTS = 1 << ROOT_DEPTH;
 export const ROOT_COUNT = SLOT_COUNT / ROOT_SLOTS;
 /** Number of different tags. */
 export const TAG_SPAN = 2 ** 32;
-/** A token multiplied with this and rounded down is its slot. */
+/** A key hash multiplied by this and rounded down is its slot. */
 export const SLOT_SCALE = 1 / TOKENS_PER_SLOT;
 
 export const MIN_CAPACITY = 10;
@@ -51,7 +51,7 @@ export function firstTokenOf(segment: Segment): number {
   return segment.firstSlot * TOKENS_PER_SLOT;
 }
 
-/** The tag of a token in the segment's range. */
+/** The tag of a key hash in the segment's range. */
 export function tagOf(segment: Segment, token: number): number {
   return ((token - firstTokenOf(segment)) * TAG_SCALES[segment.depth]!) >>> 0;
 }

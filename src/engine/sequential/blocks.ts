@@ -10,11 +10,11 @@
  *     12     checksum of the payload     CRC-32
  *     16     records                     u32
  *     20     kind                        u32: 1 records, 2 cleared range, 3 unreadable range
- *     24     first token, last token     2 × u64
+ *     24     first and last key hash     2 × u64
  *     40     the same of the block before, and its payload bytes (u32), which show the range of a block whose header is damaged
  *     60     zeros
  *
- * A record: flags (u8), checksum of key and value (u32), digest (u32), token (u48), version (u48 or u64), expiry (u64 or none),
+ * A record: flags (u8), checksum of key and value (u32), digest (u32), key hash (u48), version (u48 or u64), expiry (u64 or none),
  * length of the key and of the value (u8 or u32 each), key, value. The digest protects the fields before the key, as in
  * `record-codec.ts`; for removals and damaged records the flag is added to it by exclusive or.
  */
@@ -163,7 +163,7 @@ export function writeRecord(bytes: Buffer, start: number, write: DiskWrite, isDa
 
 /**
  * Passes a block's records to the sink. The payload is verified as a whole; when that fails each record is verified, and damaged
- * records with intact keys are reported one by one. `places` maps the table's keys to their tokens.
+ * records with intact keys are reported one by one. `places` maps the table's keys to their key hashes.
  */
 export function readRecords(head: BlockHead, payload: Buffer, places: KeyPlaces, sink: RecordSink): void {
   if (payload.length === head.payloadBytes && crc32(payload) === head.payloadChecksum) {
@@ -226,7 +226,7 @@ function salvage(
     const [token, key, value, version, expiresAtMs, checksum] = own;
     const digest = recordDigest(checksum, key.length, version, expiresAtMs);
     const hasHead = payload.readUInt32LE(start + 5) === (digest ^ (isRemoval ? REMOVED : 0)) >>> 0;
-    // No other checksum protects the token.
+    // No other checksum protects the key hash.
     if (end > payload.length || places.tokenOf(key) !== token) isWhole = false;
     else if (!hasHead || recordChecksum(key, value) !== checksum)
       found.push(() => sink.damaged(token, Buffer.from(key), hasHead ? version : 0));

@@ -1,4 +1,4 @@
-/** The content of a range of tokens, gathered from files in which later records replace earlier ones. */
+/** The content of a range of key hashes, collected from files in which later records replace earlier ones. */
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../base/slots.js';
 import { Damage } from '../damage.js';
 import { RecordTable } from '../memory/record-table.js';

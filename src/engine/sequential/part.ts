@@ -56,7 +56,7 @@ export class Part implements SlotRange {
   /** In the order of the file; undefined until they are first needed. */
   #blocks: Block[] | undefined;
 
-  /** `places` maps the table's keys to their tokens. */
+  /** `places` maps the table's keys to their key hashes. */
   constructor(
     disk: Disk,
     file: number,
@@ -99,7 +99,7 @@ export class Part implements SlotRange {
     return { firstToken: this.fromToken, lastToken: this.toToken - 1, payloadBytes: 0 };
   }
 
-  /** Size of the blocks that may have records with these tokens. */
+  /** Size of the blocks that may have records with these key hashes. */
   bytesBetween(fromToken: number, toToken: number): number {
     let bytes = 0;
     for (const block of this.#index())
@@ -108,8 +108,8 @@ export class Part implements SlotRange {
   }
 
   /**
-   * Passes all blocks that overlap this token range to the sink, in order. Blocks are passed whole, so they may include other
-   * tokens.
+   * Passes all blocks that overlap this key hash range to the sink, in order. Blocks are passed whole, so they may include other
+   * key hashes.
    */
   read(fromToken: number, toToken: number, sink: RecordSink): void {
     const blocks = this.blocks(fromToken, toToken, sink);
@@ -308,7 +308,7 @@ export class PartWriter {
     this.#lastToken = 0;
   }
 
-  /** Writes the gathered records to the file, because no more follow for now. */
+  /** Writes the buffered records to the file, because no more follow for now. */
   rest(): void {
     this.#flush();
     this.#buffer = undefined;

@@ -1,7 +1,7 @@
 /**
  * A table in files that hold records in the order in which they were written. A memory engine reads the whole table once,
- * sequentially (`load`). All other reads gather the records of a range of tokens: only code that verifies the files needs them,
- * and they cost more.
+ * sequentially (`load`). All other reads collect the records of a range of key hashes: only code that verifies the files needs
+ * them, and they cost more.
  */
 import { TOKEN_END, TOKENS_PER_SLOT } from '../../base/slots.js';
 import { recordChecksum } from '../checksum.js';
@@ -11,9 +11,9 @@ import type { DamageVisitor, DiskTable, RecordSink, RecordSummary, ScanVisitor }
 import { Gathered } from './gathered.js';
 import type { Part } from './part.js';
 
-/** Approximate bytes gathered in one step. */
+/** Approximate bytes collected in one step. */
 const GATHERED_BYTES = 8 << 20;
-/** Tokens gathered in one step from a table of an earlier version, where the positions of the records are unknown. */
+/** Key hashes collected in one step from a table of an earlier version, where the positions of the records are unknown. */
 const EARLIER_TOKENS = 16 * TOKENS_PER_SLOT;
 
 export class SequentialTable implements DiskTable {
@@ -46,7 +46,7 @@ export class SequentialTable implements DiskTable {
     }
   }
 
-  /** The content of these tokens, one portion at a time. */
+  /** Yields the content of this key hash range in batches. */
   *gather(fromToken: number, toToken: number): Generator<Gathered> {
     if (this.earlier !== undefined) {
       for (let from = fromToken; from < toToken; from += EARLIER_TOKENS)
@@ -165,14 +165,14 @@ function gatherFrom(table: DiskTable, fromToken: number, toToken: number): Gathe
   return gathered;
 }
 
-/** The end of the next portion from `from` on, so that little is in memory at once. */
+/** Returns the end of the next batch from `from` on, so that little is in memory at once. */
 function stepOf(part: Part, from: number, end: number): number {
   let to = end;
   let bytes = part.bytesBetween(from, to);
   while (bytes > GATHERED_BYTES && to - from > 1) {
     const half = from + Math.ceil((to - from) / 2);
     const halfBytes = part.bytesBetween(from, half);
-    // The records have few tokens, or no order: a smaller range would read as much.
+    // The records have few key hashes, or no order: a smaller range would read as much.
     if (halfBytes > bytes * 0.9) break;
     to = half;
     bytes = halfBytes;

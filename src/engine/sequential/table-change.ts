@@ -30,7 +30,7 @@ export interface ChangeOptions {
   readonly slackBytes: number;
 }
 
-/** Paces the writes of all tables, which share the event loop with requests. */
+/** Throttles the writes of all tables, which share the event loop with requests. */
 export class PacedWrites {
   readonly #slices: WriteSlices;
   written = 0;

@@ -31,7 +31,7 @@ export interface OpenCalls {
    * open: a client whose connection closes before it has read the GOAWAY cannot know which calls were accepted.
    */
   sendAway(): boolean;
-  /** Ends all calls because the node stops. Answers that were already sent still arrive. */
+  /** Ends all calls because the node stops. Responses that were already sent still arrive. */
   end(): void;
 }
 

@@ -56,7 +56,7 @@ const comparedRange: Codec<ComparedRange> = checked(
   'there is no such range to compare',
 );
 
-/** Tokens are multiples of 4. */
+/** Key hashes are multiples of 4. */
 const skippedTokens = mapped(
   varint,
   (skip: number) => skip / 4,
@@ -69,7 +69,7 @@ const range: Codec<RangeName> = checked(
   'there is no such range',
 );
 
-/** Tokens and versions of thousands of records, in as few bytes as the level of the range allows. */
+/** Key hashes and versions of thousands of records, in as few bytes as the level of the range allows. */
 const listedRange: Codec<ListedRange> = {
   leastBytes: range.leastBytes + 5,
   write: writeListed,
@@ -100,7 +100,7 @@ function readListed(reader: ByteReader): ListedRange {
   const size = offsetBytes(name.level);
   const count = reader.varint();
   if (count * (size + VERSION_BYTES) > reader.remainingBytes)
-    throw new DecodeError(`there is no room for ${count} records`);
+    throw new DecodeError(`the message is too short for ${count} records`);
   const tokens: number[] = [];
   const versions: number[] = [];
   let previous = name.skip / 4;
@@ -108,7 +108,7 @@ function readListed(reader: ByteReader): ListedRange {
     let offset = 0;
     for (let byte = 0, scale = 1; byte < size; byte++, scale *= 256) offset += reader.u8() * scale;
     if (offset < previous || offset * 4 >= width)
-      throw new DecodeError('the tokens of a list ascend within its range');
+      throw new DecodeError('the key hashes of a list ascend within its range');
     previous = offset;
     tokens.push(name.index * width + offset * 4);
     versions.push(readVersion(reader));

@@ -1,20 +1,19 @@
 /**
- * The Merkle tree over the token (key hash) space of one bucket and group (Merkle 1987), without a stored tree: the leaves'
- * digests are the slots' digests, which the store keeps anyway, and all others are computed when needed.
+ * The Merkle tree over the key hash space of one bucket and group (Merkle 1987), without a stored tree: the leaves' digests are
+ * the slots' digests, which the store keeps anyway, and all others are computed when needed.
  *
- * A node of the tree is a range of tokens. Its level determines the width: the root spans all tokens, each level is a sixteenth
- * of the one above, except for the slots' own level, which is a quarter of theirs, since 16384 is not a power of 16. Below the
- * slots the tree continues down to single tokens, by scanning the records.
+ * A node of the tree is a range of key hashes. Its level determines the width: the root spans all key hashes, each level is a
+ * sixteenth of the one above, except for the slots' own level, which is a quarter of theirs, since 16384 is not a power of 16.
+ * Below the slots the tree continues down to single key hashes, by scanning the records.
  *
  *   level      0    1    2    3    4     5    ...  12
  *   log2 width 48   44   40   36   34    30        2
- *                                  slot            token
+ *                                  slot            key hash
  *
  * Invariants:
  * - digests of slots and below are the sums of their records' digests; above they are sums over the slots that are not empty, so
  *   that two replicas with the same records have the same digests, whatever else they know;
- * - above the slots a digest depends on the session's salt: two different states that look alike in one session do not in the
- *   next.
+ * - above the slots a digest depends on the session's salt: two different states that look alike in one session do not in the next.
  */
 import { mix32, TOKENS_PER_SLOT } from '../../base/slots.js';
 import type { ReplicaContents } from './types.js';
@@ -23,10 +22,10 @@ const WIDTH_BITS = [48, 44, 40, 36, 34, 30, 26, 22, 18, 14, 10, 6, 2] as const;
 
 /** The level whose ranges are slots. */
 export const SLOT_LEVEL = 4;
-/** The level whose ranges are single tokens. */
+/** The level whose ranges are single key hashes. */
 export const TOKEN_LEVEL = WIDTH_BITS.length - 1;
 
-/** Number of tokens in a range of this level. */
+/** Number of key hashes in a range of this level. */
 export function rangeWidth(level: number): number {
   return 2 ** WIDTH_BITS[level]!;
 }
@@ -41,7 +40,7 @@ export function childrenOf(level: number): number {
   return 2 ** (WIDTH_BITS[level]! - WIDTH_BITS[level + 1]!);
 }
 
-/** Bytes for the position of a token within a range of this level, without the two zero bits. */
+/** Bytes for the position of a key hash within a range of this level, without the two zero bits. */
 export function offsetBytes(level: number): number {
   return Math.ceil((WIDTH_BITS[level]! - 2) / 8);
 }

@@ -5,7 +5,7 @@
  *   request          response          about
  *   roots            roots-answer      whole buckets
  *   compare          compare-answer    digests of the children of differing ranges
- *   list             records           tokens and versions of small ranges; returns records that the initiator needs
+ *   list             records           key hashes and versions of small ranges; returns records that the initiator needs
  *   want             records           ranges that are empty at the initiator
  *   push             pushed            records that are newer at the initiator, or missing at the responder
  *   purge-query      purge-answer      digests of slots that hold old dead records
@@ -20,7 +20,7 @@ export interface RangeName {
   readonly bucketId: number;
   readonly level: number;
   readonly index: number;
-  /** Tokens to skip at its beginning (already done); a multiple of 4. */
+  /** Number of key hashes to skip at its beginning (already done); a multiple of 4. */
   readonly skip: number;
 }
 
@@ -64,11 +64,11 @@ export interface ListedRange {
 export const WHOLE = -1;
 
 export interface RangeAnswer {
-  /** Indexes, in the initiator's token list, of the records that the responder wants. */
+  /** Indexes, in the initiator's list of key hashes, of the records that the responder wants. */
   readonly wanted: readonly number[];
   /**
-   * Where the response was cut off for size, as the number of tokens from the start of the range to skip next time. `WHOLE` if it
-   * is complete.
+   * Where the response was cut off for size, as the number of key hashes from the start of the range to skip next time. `WHOLE`
+   * if it is complete.
    */
   readonly resume: number;
 }

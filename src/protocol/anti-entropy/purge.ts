@@ -204,7 +204,7 @@ export class PurgeDriver {
 
   #order(): void {
     const round = this.#round;
-    invariant(round !== undefined, 'a purge is ordered without a question');
+    invariant(round !== undefined, 'a purge is ordered without a query');
     this.#round = undefined;
     const { bucketId, throughMs, others } = round;
     const slots: number[] = [];

@@ -1,10 +1,10 @@
 /**
- * Records in transit between two replicas: gathered into batches that fit into one frame, and merged on arrival.
+ * Records in transit between two replicas: collected into batches that fit into one frame, and merged on arrival.
  *
  * Invariants:
- * - a batch exceeds its bound only by the records of the token that filled it (one large record travels alone; keys of equal
- *   token cannot be told apart by ranges, so they stay together);
- * - gathering records for a range resumes at a token, so repeating a request always makes progress;
+ * - a batch exceeds its bound only by the records of the key hash that filled it (one large record travels alone; keys with equal
+ *   hashes cannot be told apart by ranges, so they stay together);
+ * - collecting records for a range resumes at a key hash, so repeating a request always makes progress;
  * - a batch is journaled as it arrived, once any of it was applied, except for records that were refused though a replay would
  *   accept them.
  */
@@ -16,22 +16,22 @@ import { rangeWidth } from './merkle.js';
 import type { ListedRange, NamedRecord, PurgeNote, RangeName } from './messages.js';
 import type { ReplicaContents } from './types.js';
 
-/** First token of a range. */
+/** Returns the first key hash of a range. */
 export function rangeBegin(range: RangeName): number {
   return range.index * rangeWidth(range.level);
 }
 
-/** First token of a range that is not skipped. */
+/** Returns the first key hash of a range that is not skipped. */
 export function rangeStart(range: RangeName): number {
   return rangeBegin(range) + range.skip;
 }
 
-/** The first token after a range. */
+/** Returns the first key hash after a range. */
 export function rangeEnd(range: RangeName): number {
   return (range.index + 1) * rangeWidth(range.level);
 }
 
-/** Tokens and versions of a range's records, and the sum of their digests. */
+/** Returns the key hashes and versions of a range's records, and the sum of their digests. */
 export function listRange(contents: ReplicaContents, range: RangeName): Omit<ListedRange, 'range'> {
   const tokens: number[] = [];
   const versions: number[] = [];
@@ -70,8 +70,8 @@ export class RecordPacker {
   }
 
   /**
-   * Adds the records from `fromToken` up to, but not including, `toToken`, until the batch is full. Returns the token to continue
-   * from, or `toToken` if all were added.
+   * Adds the records from `fromToken` up to, but not including, `toToken`, until the batch is full. Returns the key hash to
+   * continue from, or `toToken` if all were added.
    */
   addRange(bucketId: number, fromToken: number, toToken: number): number {
     const encoder = this.#encoder;

@@ -171,8 +171,8 @@ export class RepairResponder {
 
   /**
    * Compares a list with the records here. Records that are newer here or missing there go into the packer; records that are
-   * newer there are requested. Keys of one token are told apart only by their versions: when these differ, all of them go both
-   * ways.
+   * newer there are requested. Keys with the same hash are told apart only by their versions: when these differ, all of them go
+   * both ways.
    */
   #answerList(listed: ListedRange, packer: RecordPacker): RangeAnswer {
     const { range, tokens, versions } = listed;
@@ -210,7 +210,7 @@ const OURS = 1;
 const THEIRS = 2;
 const BOTH = 3;
 
-/** Returns whose records of one token must be sent to the other side, judging by their versions (both in key order). */
+/** Returns whose records of one key hash must be sent to the other side, judging by their versions (both in key order). */
 function compareToken(
   theirs: readonly number[],
   theirStart: number,

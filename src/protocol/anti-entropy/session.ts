@@ -2,9 +2,9 @@
  * The initiator side of one comparison between this node and one other replica of a group, over all buckets of the group.
  *
  * It descends the Merkle tree only where the two differ. Where one side has nothing, the other's records move at once; where both
- * have few, a list of tokens and versions decides which records move, and in which direction; otherwise the sixteen children are
- * compared. Remaining work is on stacks, the deepest first, so that they stay short however much differs. Several requests are in
- * flight at a time, each about many ranges; every one is answered or the session ends.
+ * have few, a list of key hashes and versions decides which records move, and in which direction; otherwise the sixteen children
+ * are compared. Remaining work is on stacks, the deepest first, so that they stay short however much differs. Several requests
+ * are in flight at a time, each about many ranges; every one is answered or the session ends.
  *
  * Invariants:
  * - at most `WINDOW` requests are in flight, each bounded in bytes and in scanned records;
@@ -32,7 +32,7 @@ const MAX_LISTED_RECORDS = 2048;
 const MAX_WANTED_RANGES = 1024;
 /** Up to this number of records on both sides a list costs no more than sixteen digests. */
 const LIST_RECORDS = 8;
-/** Tokens with more records than this are exchanged without a list. */
+/** Key hashes with more records than this are exchanged without a list. */
 const MAX_TOKEN_RECORDS = 1024;
 
 /** Bytes of records in one message: half a frame, so that the message fits into one. A single larger record is sent alone. */
@@ -47,7 +47,7 @@ interface Differing {
   readonly ownCount: number;
 }
 
-/** An unanswered request. */
+/** A request that awaits its response. */
 type Asked =
   | { readonly kind: 'roots'; readonly sentAtMs: number; readonly bucketIds: readonly number[] }
   | {
@@ -272,7 +272,7 @@ export class RepairSession {
   #pushToken(bucketId: number, token: number): void {
     const index = token / 4;
     const last = this.#pushes.at(-1);
-    // Keys of one token are adjacent in the list and are pushed together.
+    // Keys with the same hash are adjacent in the list and are pushed together.
     if (last?.level === TOKEN_LEVEL && last.index === index && last.bucketId === bucketId) return;
     this.#pushes.push({ bucketId, level: TOKEN_LEVEL, index, skip: 0 });
   }

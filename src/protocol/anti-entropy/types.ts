@@ -37,9 +37,9 @@ export interface ReplicaContents {
   digestOfSlot(bucketId: number, slot: number): number;
   /** Number of records in a slot, including dead ones; the call is cheap. */
   keyCountInSlot(bucketId: number, slot: number): number;
-  /** Visits in token order without reading the values. The key may be a view that is valid only during the call. */
+  /** Visits in key hash order without reading the values. The key may be a view that is valid only during the call. */
   scanVersions(bucketId: number, fromToken: number, toToken: number, visitor: RepairVersionVisitor): void;
-  /** Visits whole records in token order. */
+  /** Visits whole records in key hash order. */
   scanRange(bucketId: number, fromToken: number, toToken: number, visitor: RecordVisitor): void;
   /**
    * Merges a record of another replica, as `QuorumStore.merge` does, except for records of absent keys in a slot that has been

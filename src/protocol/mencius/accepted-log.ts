@@ -21,7 +21,7 @@ const NO_ENTRIES: readonly LogEntry[] = [];
 export interface Sync {
   /** Index of the first written entry. */
   readonly first: number;
-  /** This member's turns are reserved up to here. */
+  /** This member's instances are reserved up to here. */
   readonly reserved: number;
   readonly toSelf: readonly InstanceMessage[];
   readonly begunAtMs: number;

@@ -1,17 +1,16 @@
 /**
- * Recovery of a member whose log was damaged. It may no longer know its promises and accepted values, nor which of its turns it
- * has used.
+ * Recovery of a member whose log was damaged. It may no longer know its promises and accepted values, nor which of its own
+ * instances it has used.
  *
  * 1. At first it takes part in nothing (`SILENT`), and learns decided values, until all others have reported the extent of their
  *    logs.
  * 2. Then it takes part again. Up to a bound, after everything that it can have forgotten, it accepts only in ballots above all
- *    earlier ones, and its reports of accepted values are *partial*: a member that revokes turns there needs a majority of other
- *    promises, or the promises of all members. Its own turns are not used but revoked.
+ *    earlier ones, and its reports of accepted values are *partial*: a member that revokes instances there needs a majority of other promises, or the promises of all members. Its own instances are not used but revoked.
  * 3. When everything up to the bound is decided it is a normal member again.
  *
  * The bound: a member takes part only in instances at most `CHANGE_DISTANCE` after an instance up to which everything was
- * decided. The last of these that a majority has accepted is known to one of the others. After it there were only skipped turns,
- * which end at a proposal that was not decided, and so at most `CHANGE_DISTANCE` further on.
+ * decided. The last of these that a majority has accepted is known to one of the others. After it there were only skipped
+ * instances, which end at a proposal that was not decided, and so at most `CHANGE_DISTANCE` further on.
  *
  * Where most members have forgotten something the promises of all are needed: every value that one of them still has is found.
  */

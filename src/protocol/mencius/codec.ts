@@ -3,11 +3,13 @@
  *
  *   message   = kind u8 | order | done | rest
  *   parts     = (kind u8 | fields)*  | 0 u8 | values
- *   turns     = from | count - 1 | step
+ *   range     = from | count - 1 | step
  *   heartbeat = term | leader | leads u8 (1) + lacksState (2) | highest | takenThrough | reach | highestBallot
  *
- * All values are at the end of the message, so that large ones are sent without a copy. The parts before them have the index of each
- * value and its length plus one; 0 stands for a value that the receiver holds. Ballots are sent plus one, and `DECIDED` as 0. Kinds are
+ * All values are at the end of the message, so that large ones are sent without a copy. The parts before them have the index of
+ * each
+ * value and its length plus one; 0 stands for a value that the receiver holds. Ballots are sent plus one, and `DECIDED` as 0.
+ * Kinds are
  * append-only numbers. Decoded values are views of the input.
  */
 import { type ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
@@ -43,7 +45,7 @@ const KINDS = {
 } as const satisfies Record<MenciusPart['kind'], number>;
 const PARTIAL_PROMISE = 12;
 
-/** The maximum number of turns in one range. */
+/** The maximum number of instances in one range. */
 const MAX_TURNS = 65_536;
 
 function writeTurns(writer: ByteWriter, { from, through, step }: Turns): void {
@@ -58,8 +60,8 @@ function readTurns(reader: ByteReader): Turns {
   const step = reader.varint();
   const through = from + more * step;
   if (from === 0 || step === 0 || step > LIMITS.maxReplicas || more >= MAX_TURNS)
-    throw new DecodeError('a range of turns is impossible');
-  if (through > Number.MAX_SAFE_INTEGER / 2) throw new DecodeError('a turn is too late');
+    throw new DecodeError('a range of instances is invalid');
+  if (through > Number.MAX_SAFE_INTEGER / 2) throw new DecodeError('an instance number is too large');
   return { from, through, step };
 }
 
@@ -253,5 +255,5 @@ function requireInside(turns: Turns, values: readonly InstanceValue[]): void {
   if (values.length === 0) return;
   const indexes = new Set(indexesOf(turns));
   if (!values.every(({ index }) => indexes.has(index)))
-    throw new DecodeError('a value belongs to none of the turns');
+    throw new DecodeError('a value is outside the range of instances');
 }

@@ -55,7 +55,7 @@ export class Configurations {
     return found.index;
   }
 
-  /** The members that have turns after `index`. */
+  /** Returns the members that own instances after `index`. */
   votersBehind(index: number): readonly NodeId[] {
     const { voters, outgoing } = this.at(index);
     return outgoing.length > 0 ? outgoing : voters;

@@ -3,22 +3,22 @@
  *
  * Source: Mao, Junqueira and Marzullo, "Mencius: Building Efficient Replicated State Machines for WANs" (2008). The entry with
  * index i of the log is the value decided by instance i (`instances.ts`). Members take turns, so each one proposes in instances
- * of its own. A member that is behind the others skips its earlier turns, and says so with its next message; the log continues
- * when all earlier turns are known. The leader, which is only responsible for maintenance (`presence.ts`), revokes the turns of
- * silent members, a range at a time and some in advance.
+ * of its own. A member that is behind the others skips its earlier instances, and says so with its next message; the log continues
+ * when all earlier instances are known. The leader, which is only responsible for maintenance (`presence.ts`), revokes the
+ * instances of silent members, a range at a time and some in advance.
  *
- * The parts: `own-turns.ts` (which turns this member uses), `accepted-log.ts` (the log on disk), `durable-state.ts` (other state
- * that must not be lost), `vigil.ts` (detects missing values and silent members), `configurations.ts` (the members),
+ * The parts: `own-turns.ts` (which instances this member uses), `accepted-log.ts` (the log on disk), `durable-state.ts` (other
+ * state that must not be lost), `vigil.ts` (detects missing values and silent members), `configurations.ts` (the members),
  * `member-changes.ts` (changes of members), `reads.ts`, `amnesia.ts` (after damage).
  *
  * Invariants:
  * - the log is applied in order, as far as it is decided without a gap;
- * - a turn is used once, even when the member has forgotten that it used it;
+ * - an instance is used once, even when the member has forgotten that it used it;
  * - no member uses an instance further than `CHANGE_DISTANCE` after its last decided one (`configurations.ts`).
  *
- * Departures from the paper: skipped turns need no acknowledgement and no queue that a crash could lose, because a member that
- * misses some requests them; heartbeats tell a returning member which of its turns are taken; acknowledgements go to all waiting
- * members, which saves them a round trip.
+ * Departures from the paper: skipped instances need no acknowledgement and no queue that a crash could lose, because a member that
+ * misses some requests them; heartbeats tell a returning member which of its instances are taken; acknowledgements go to all
+ * waiting members, which saves them a round trip.
  */
 import { invariant } from '../../base/errors.js';
 import { encodeConfiguration, isConfigurationPayload } from '../configuration-codec.js';
@@ -71,7 +71,7 @@ const KEPT_INSTANCES = 2 * NOTED_INSTANCES;
 const OWN_READ = -1;
 /** A tick that is late by less than this does not count as a blocked event loop. */
 const LATENESS_MS = 40;
-/** Without a shared pace ticks come at least this often. */
+/** Without a shared heartbeat schedule, ticks come at least this often. */
 const LONGEST_TICK_MS = 125;
 export class MenciusCore implements LogCore, SharedLog {
   readonly shared = this;
@@ -88,7 +88,7 @@ export class MenciusCore implements LogCore, SharedLog {
   readonly #memberChanges: MemberChanges;
   #instances: Instances;
   readonly #amnesia = new Amnesia();
-  /** Identifies the order of members. It is equal on members that assign turns in the same way. */
+  /** Identifies the order of members. It is equal on members that assign instances in the same way. */
   #orderTag = 0;
   #nowMs: number;
   /** All instances up to here are decided. */
@@ -283,7 +283,7 @@ export class MenciusCore implements LogCore, SharedLog {
     }
     const isAboutDecided = part.kind === 'ask' || part.kind === 'chosen';
     if (!isAboutDecided && !this.#countsAlike(order)) return;
-    // A sender this far ahead may assign turns by another order, and will repeat its message.
+    // A sender this far ahead may assign instances by another order, and will repeat its message.
     if (part.kind !== 'ask' && part.turns.through > this.#decided + 2 * CHANGE_DISTANCE) return;
     this.#instances.step(from, part, this.#nowMs);
     if (part.kind !== 'chosen') return;
@@ -355,8 +355,8 @@ export class MenciusCore implements LogCore, SharedLog {
   }
 
   /**
-   * The last index that a majority has decided, and knows to be decided after a restart. Others may have later turns without the
-   * earlier ones, so their logs alone cannot continue.
+   * The last index that a majority has decided, and knows to be decided after a restart. Others may have later instances without
+   * the earlier ones, so their logs alone cannot continue.
    */
   get droppableIndex(): number {
     const { id } = this.#options;
@@ -371,7 +371,7 @@ export class MenciusCore implements LogCore, SharedLog {
     return this.#instances.promises.areUnknown ? SILENT : this.#orderTag;
   }
 
-  // Turns
+  // Proposals
 
   /** The highest instance that a member waits for. */
   get #highest(): number {
@@ -386,7 +386,7 @@ export class MenciusCore implements LogCore, SharedLog {
     if (count > 0 && sizeBytes + payload.length > this.#options.maxUncommittedBytes)
       return { accepted: false, reason: 'overloaded' };
     const index = this.#turns.use();
-    // The rejection is temporary: a turn will be available in a moment.
+    // The rejection is temporary: an instance will be available in a moment.
     if (index === undefined) return { accepted: false, reason: 'not-leader' };
     this.#instances.start(index, payload, this.#nowMs);
     this.#settle();
@@ -409,7 +409,7 @@ export class MenciusCore implements LogCore, SharedLog {
     return this.#isDiskHanging || this.#log.waitedMs(this.#nowMs) >= this.#options.electionTimeoutMs;
   }
 
-  /** Turns after this index may later belong to other members. */
+  /** Instances after this index may later belong to other members. */
   get #horizon(): number {
     const { boundary } = this.#configurations;
     return boundary > 0 ? boundary : this.#decided + CHANGE_DISTANCE;
@@ -446,7 +446,7 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#settle();
   }
 
-  /** Switches to the new members' order of turns, once everything up to the boundary is decided. */
+  /** Switches to the new members' order, once everything up to the boundary is decided. */
   #changeMembers(boundary: number): void {
     this.#configurations.boundary = 0;
     this.#memberChanges.relieve(this.#instances.order.members, boundary);
@@ -638,7 +638,7 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#advanceTime(nowMs);
     this.#takePart(known, known.changeEndsAt);
     // The others may be waiting for instances that this member does not know to be decided, and the member that reported the
-    // membership may no longer have turns.
+    // membership may no longer own instances.
     this.#instances.heardDone(from, known.index);
     this.#vigil.ask(from, this.#nowMs);
   }
@@ -652,7 +652,7 @@ export class MenciusCore implements LogCore, SharedLog {
     invariant(order.size === 0, 'members are reported to a member that knows its voters');
     this.#configurations.restore(known, boundary);
     this.#followChanges(known.index);
-    // Earlier turns may have belonged to other members. All of them are decided.
+    // Earlier instances may have belonged to other members. All of them are decided.
     if (known.index > this.#decided && !promises.areUnknown)
       promises.bound(withForgotten(known.index, promises.highestBallot, promises.forgotten));
     this.#instances = this.#recoverInstances(promises);

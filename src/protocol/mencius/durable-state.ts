@@ -2,8 +2,8 @@
  * State that a member must never lose, in addition to the values in its log. It is small and changes seldom, and is stored as
  * text in the field where other protocols keep their vote (`HardState.votedFor`).
  *
- * Invariant: a restarted member uses none of its turns up to `reserved`. It may have used them, or have announced that it will
- * not, and values in flight are forgotten; so the members, including this one, decide these turns by full Paxos.
+ * Invariant: a restarted member uses none of its instances up to `reserved`. It may have used them, or have announced that it will
+ * not, and values in flight are forgotten; so the members, including this one, decide these instances by full Paxos.
  */
 import { invariant } from '../../base/errors.js';
 import type { HardState } from '../log-core.js';
@@ -81,7 +81,7 @@ export function decodeState({ votedFor }: HardState): DurableState {
     areNumbers(numbers) && areNumbers(changes),
     'the state of a Mencius log has a part that is not a number',
   );
-  invariant(Array.isArray(ranges) && ranges.every(areNumbers), 'a promise is not a range of turns');
+  invariant(Array.isArray(ranges) && ranges.every(areNumbers), 'a promise is not a range of instances');
   invariant(areNumbers(lost) && areNumbers(doubtful), 'the range of forgotten promises has no end');
   const [reserved = 0, wholeFrom = 0, decided = 0, highestBallot = 0] = numbers;
   const promises = ranges.map(([from = 0, through = 0, step = 1, promised = 0, accepted = 0]) => ({

@@ -182,8 +182,8 @@ export class Instances {
   }
 
   /**
-   * Makes the members decide turns of one member, whatever their state: with the owner's values where these are found, otherwise
-   * with no-ops.
+   * Makes the members decide instances of one member, whatever their state: with the owner's values where these are found,
+   * otherwise with no-ops.
    */
   revoke(turns: Turns, nowMs: number): void {
     const open = behind(turns, this.#letGo);
@@ -191,7 +191,7 @@ export class Instances {
     this.#answerSelf(nowMs);
   }
 
-  /** Skips turns of this member that it will not use. */
+  /** Skips instances of this member that it will not use. */
   skip(turns: Turns): void {
     for (const index of indexesOf(turns)) this.#decide(index, NO_OP);
     this.#toOthers((to) => this.#options.mail.sendWithNext(to, { kind: 'skipped', turns }));
@@ -249,7 +249,7 @@ export class Instances {
     return this.#proposer.pending;
   }
 
-  /** The last turn of a member that has been promised to others, as far as is known here. */
+  /** Returns the last instance of a member that has been promised to others, as far as is known here. */
   takenThrough(member: NodeId): number {
     const taken = this.promises.takenThrough(this.order.nextTurn(member, 0), this.order.size);
     return member === this.#options.id ? Math.max(taken, this.#proposer.takenThrough) : taken;
@@ -401,7 +401,7 @@ export class Instances {
   #promise(from: NodeId, ballot: number, asked: Turns, held: readonly number[]): void {
     const turns = this.#openPartOf(from, asked);
     if (turns === undefined || this.#isRefused(from, ballot, turns)) return;
-    // The proposer has been sent the outcome of the dropped turns, and will prepare the rest again.
+    // The proposer has been sent the outcome of the dropped instances, and will prepare the rest again.
     if (turns.from !== asked.from) return;
     this.promises.promise(turns, ballot);
     const known = new Set(this.#options.isPlainPaxos === true ? [] : held);
@@ -420,7 +420,7 @@ export class Instances {
     this.#sendAfterPersist(from, { kind: 'promise', ballot, turns, accepted, isPartial });
   }
 
-  /** Returns the turns that this member has not dropped, and sends the outcome of the others to the requester. */
+  /** Returns the instances that this member has not dropped, and sends the outcome of the others to the requester. */
   #openPartOf(from: NodeId, turns: Turns): Turns | undefined {
     const settled = upTo(turns, this.#letGo);
     if (settled !== undefined) this.#tell(from, settled, []);

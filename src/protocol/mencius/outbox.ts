@@ -1,5 +1,5 @@
 /**
- * Batches everything for each member between two calls of `take` into one message. Skipped turns and decided values are
+ * Batches everything for each member between two calls of `take` into one message. Skipped instances and decided values are
  * piggybacked on proposals and acknowledgements, and dropped once they are sent. A member that has missed some requests them
  * (`core.ts`).
  */

@@ -1,13 +1,13 @@
 /**
- * The turns of this member: which it has used or skipped, and which it may use.
+ * The instances that this member owns: which it has used or skipped, and which it may use.
  *
- * Invariant: it uses or skips only turns that it has durably reserved. After a restart it continues after the reserved ones: it
- * may have used them, and the outcome of values in flight must be found out (`vigil.ts`).
+ * Invariant: it uses or skips only instances that it has durably reserved. After a restart it continues after the reserved ones:
+ * it may have used them, and the outcome of values in flight must be found out (`vigil.ts`).
  */
 import type { NodeId } from '../log-core.js';
 import type { Instances } from './instances.js';
 
-/** The number of instances for which turns are reserved at a time. After a restart, that many may have to be decided by full Paxos. */
+/** The number of log indexes that one reservation covers. After a restart, that many may have to be decided by full Paxos. */
 const RESERVED_INSTANCES = 256;
 
 export interface OwnTurnsHost {
@@ -15,21 +15,21 @@ export interface OwnTurnsHost {
   readonly instances: () => Instances;
   /** All instances up to here are decided. */
   readonly decided: () => number;
-  /** Turns after this index may later belong to other members. */
+  /** Instances after this index may later belong to other members. */
   readonly horizon: () => number;
 }
 
 export class OwnTurns {
-  /** Turns up to here may have been used before this member started. */
+  /** Own instances up to here may have been used before this member started. */
   formerThrough: number;
   readonly #host: OwnTurnsHost;
-  /** Whether this member knows which turns it has used. */
+  /** Whether this member knows which instances it has used. */
   #areKnown: boolean;
   #reserved: number;
   #wanted: number;
-  /** All turns up to here are used or skipped. */
+  /** All own instances up to here are used or skipped. */
   #usedThrough: number;
-  /** Turns up to here will be skipped as soon as they are reserved. */
+  /** Own instances up to here will be skipped as soon as they are reserved. */
   #skipThrough = 0;
 
   /** `reserved` is undefined if the reservation was lost. */
@@ -42,7 +42,7 @@ export class OwnTurns {
     this.#usedThrough = Math.max(this.#reserved, usedThrough);
   }
 
-  /** Turns up to here may have been used, and none after it. */
+  /** Records that own instances up to here may have been used, and none after it. */
   usedAtMost(through: number): void {
     this.#areKnown = true;
     this.formerThrough = through;
@@ -50,13 +50,13 @@ export class OwnTurns {
     this.#usedThrough = Math.max(this.#usedThrough, through);
   }
 
-  /** Whether there is a turn that this member may use. */
+  /** Whether there is an instance that this member may use. */
   get isReady(): boolean {
     const isReserved = this.#areKnown && this.#reserved > this.formerThrough;
     return isReserved && this.formerThrough < this.#host.horizon();
   }
 
-  /** The first open turn. */
+  /** The first unused instance of this member. */
   get next(): number {
     const { id, instances, decided } = this.#host;
     const { order } = instances();
@@ -66,7 +66,7 @@ export class OwnTurns {
     return next;
   }
 
-  /** Uses the next turn and returns its index, or undefined if the caller must wait a moment. */
+  /** Uses the next instance and returns its index, or undefined if the caller must wait a moment. */
   use(): number | undefined {
     const { next } = this;
     if (next > this.#reserved || next > this.#host.horizon()) return undefined;
@@ -74,12 +74,12 @@ export class OwnTurns {
     return next;
   }
 
-  /** Other members have taken these turns, or will decide them. */
+  /** Records that other members have taken these instances, or will decide them. */
   taken(through: number): void {
     this.#usedThrough = Math.max(this.#usedThrough, through);
   }
 
-  /** Skips this member's open turns before an instance that another member uses. */
+  /** Skips this member's unused instances before an instance that another member uses. */
   skipBefore(index: number): void {
     const { id, instances, horizon } = this.#host;
     this.#skipThrough = Math.max(this.#skipThrough, index - 1);
@@ -100,7 +100,7 @@ export class OwnTurns {
     return Math.max(this.#usedThrough, this.#skipThrough);
   }
 
-  /** The index up to which turns must be reserved durably. */
+  /** Returns the index up to which instances must be reserved durably. */
   takeReserve(): number {
     if (this.needsReserve) this.#wanted = this.#neededThrough + RESERVED_INSTANCES;
     return this.#wanted;

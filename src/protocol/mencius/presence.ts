@@ -1,9 +1,9 @@
 /**
  * Tracks which members are heard from, and which one is the leader. The leader does the tasks that one member should do for all,
- * such as expiring keys, migrating slots, changing members and revoking the turns of silent ones. It is not elected: two members
- * may briefly both lead, which is harmless, because all these tasks go through instances and are safe to repeat.
+ * such as expiring keys, migrating slots, changing members and revoking the instances of silent ones. It is not elected: two
+ * members may briefly both lead, which is harmless, because all these tasks go through instances and are safe to repeat.
  *
- * Members take over leadership in the order of turns. The new leader uses a higher term than any known.
+ * Members take over leadership in the order of the configuration. The new leader uses a higher term than any known.
  */
 import type { NodeId } from '../log-core.js';
 import { Patience } from '../raft/patience.js';
@@ -21,7 +21,7 @@ export class Presence {
   readonly #options: PresenceOptions;
   readonly #patience: Patience;
   readonly #heardMs = new Map<NodeId, number>();
-  /** When each member with the same order of turns was last heard from. Nothing can be decided with the other members. */
+  /** When each member with the same order of members was last heard from. Nothing can be decided with the other members. */
   readonly #peersMs = new Map<NodeId, number>();
   /** Members that have reported that they have no state. */
   readonly #unable = new Set<NodeId>();
@@ -44,7 +44,7 @@ export class Presence {
     this.#followedMs = nowMs;
   }
 
-  /** Sets the members with turns, in their order. */
+  /** Sets the members that own instances, in their order. */
   follow(members: readonly NodeId[]): void {
     this.#members = members;
     this.#peersMs.clear();
@@ -123,7 +123,7 @@ export class Presence {
   get leader(): NodeId | undefined {
     const leader = this.#leader;
     if (leader === undefined || !this.isPresent(leader)) return undefined;
-    // A member without turns hears only from the leader.
+    // A member that owns no instances hears only from the leader.
     if (!this.#members.includes(this.#options.id)) return leader;
     return this.hearsMajority && this.#members.includes(leader) ? leader : undefined;
   }

@@ -1,9 +1,9 @@
 /**
- * The promises of an acceptor, and the ballots in which it has accepted, for turns that others have tried to revoke. Turns that
- * are not listed here were promised to no other member: their owner may use them.
+ * The promises of an acceptor, and the ballots in which it has accepted, for instances that others have tried to revoke.
+ * Instances that are not listed here were promised to no other member: their owner may use them.
  *
- * The accepted values are in the log; so a range of turns only records that the acceptor accepted, in this ballot, the log's
- * content for them: a value, or else a no-op.
+ * The accepted values are in the log; so a range only records that the acceptor accepted, in this ballot, the log's content for
+ * its instances: a value, or else a no-op.
  *
  * An acceptor whose log was damaged has forgotten promises (`amnesia.ts`): it assumes the highest possible ones.
  */
@@ -15,7 +15,7 @@ export const NONE = -1;
 export interface PromisedTurns {
   readonly turns: Turns;
   readonly promised: number;
-  /** The ballot in which these turns were accepted, or `NONE` if in none except perhaps the owner's. */
+  /** The ballot in which these instances were accepted, or `NONE` if in none except perhaps the owner's. */
   readonly accepted: number;
 }
 
@@ -51,7 +51,7 @@ export class Promises {
     return this.#forgotten;
   }
 
-  /** Whether the acceptor may have given a promise for any turn. */
+  /** Whether the acceptor may have given a promise for any instance. */
   get areUnknown(): boolean {
     return this.#forgotten?.through === ALL_FORGOTTEN.through;
   }
@@ -63,7 +63,7 @@ export class Promises {
     this.#isChanged = true;
   }
 
-  /** Returns whether the acceptor may have accepted one of these turns and forgotten it. */
+  /** Returns whether the acceptor may have accepted one of these instances and forgotten it. */
   arePartial(turns: Turns): boolean {
     const forgotten = this.#forgotten;
     if (forgotten === undefined || turns.from > forgotten.through) return false;
@@ -74,7 +74,7 @@ export class Promises {
     return this.#highestBallot;
   }
 
-  /** The last turn that was promised. */
+  /** The last instance that was promised. */
   get reach(): number {
     return this.#ranges.reduce((reach, { turns }) => Math.max(reach, turns.through), 0);
   }
@@ -94,7 +94,7 @@ export class Promises {
     this.#highestBallot = Math.max(this.#highestBallot, ballot);
   }
 
-  /** The highest ballot that was promised for any of these turns. */
+  /** Returns the highest ballot that was promised for any of these instances. */
   over(turns: Turns): number {
     const forgotten = this.#forgotten;
     let highest = forgotten !== undefined && turns.from <= forgotten.through ? forgotten.ballot : NONE;
@@ -111,7 +111,7 @@ export class Promises {
     return highest;
   }
 
-  /** The last turn of the owner of `index` that was promised to others; 0: none. */
+  /** Returns the last instance of the owner of `index` that was promised to others, or 0 if there is none. */
   takenThrough(index: number, step: number): number {
     let taken = 0;
     for (const { turns } of this.#ranges)

@@ -39,7 +39,7 @@ interface Start {
   tries: number;
 }
 
-/** Consecutive ballots for some turns of one owner. */
+/** Consecutive ballots for some instances of one owner. */
 interface Round {
   turns: Turns;
   ballot: number;
@@ -66,7 +66,7 @@ export class Proposer {
   readonly #starts = new Map<number, Start>();
   readonly #rounds = new Set<Round>();
   #nowMs = 0;
-  /** Turns of this member up to here have been promised to others. */
+  /** Instances of this member up to here have been promised to others. */
   takenThrough = 0;
 
   constructor(host: ProposerHost) {
@@ -95,7 +95,7 @@ export class Proposer {
     if (!this.isRevoking(turns)) this.#begin(turns);
   }
 
-  /** Returns whether a round is in progress for the first of these turns. */
+  /** Returns whether a round is in progress for the first of these instances. */
   isRevoking({ from }: Turns): boolean {
     for (const { turns } of this.#rounds)
       if (turns.from <= from && turns.through >= from && this.#isOfSameOwner(turns.from, from)) return true;
@@ -184,7 +184,7 @@ export class Proposer {
       else this.#host.sendAfterPersist(member, message);
   }
 
-  /** The turns beginning with the first one without a known outcome. */
+  /** Returns the part of the range that begins with the first instance without a known outcome. */
   #undecided(turns: Turns): Turns | undefined {
     for (const index of indexesOf(turns)) if (!this.#host.isDecided(index)) return behind(turns, index - 1);
     return undefined;
@@ -256,7 +256,7 @@ export class Proposer {
     return values;
   }
 
-  /** A member has promised a later ballot for turns of the same owner, up to `turns.through`. */
+  /** Records that a member has promised a later ballot for instances of the same owner, up to the end of the range. */
   refused(ballot: number, turns: Turns): void {
     const { id, order, promises } = this.#host;
     promises.noteBallot(ballot);

@@ -4,10 +4,10 @@
  * A write is acknowledged when its instance is decided, with all earlier ones. So when a read arrives, each acknowledged write
  * 1. has been accepted by a majority. Any majority has a member that knows its instance, so the highest instance that a majority
  *    knows is not lower;
- * 2. comes before the next turn of the reader: this turn is still open, unless others have revoked it.
+ * 2. comes before the reader's next own instance: that instance is still open, unless others have revoked it.
  * Both give a point up to which the reader must have applied the log; the lower one is sufficient. The second also keeps the
- * reader's later proposals out of the read. Each response says whether the reader's next turn has been promised to others: if one
- * of the majority has done that, the second point does not count.
+ * reader's later proposals out of the read. Each response says whether the reader's next instance has been promised to others: if
+ * one of the majority has done that, the second point does not count.
  *
  * Accepted instances that are never decided can delay a read, but not for long: they are revoked.
  *
@@ -22,9 +22,9 @@ export interface ReadsHost {
   readonly id: NodeId;
   readonly members: () => readonly NodeId[];
   readonly send: (to: NodeId, message: ReadMessage) => void;
-  /** The first turn of this member that it has neither used nor skipped. */
+  /** The first instance of this member that it has neither used nor skipped. */
   readonly nextTurn: () => number;
-  /** The highest instance with a value that this member knows, and whether the reader's next turn is taken. */
+  /** The highest instance with a value that this member knows, and whether the reader's next instance is taken. */
   readonly answer: (
     reader: NodeId,
     nextTurn: number,

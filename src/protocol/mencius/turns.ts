@@ -2,7 +2,7 @@
 import { invariant } from '../../base/errors.js';
 import type { NodeId } from '../log-core.js';
 
-/** The instances `from`, `from + step`, ... `through`. If `step` is the number of members, they are all turns of one member. */
+/** The instances `from`, `from + step`, ... `through`. If `step` is the number of members, they all belong to one member. */
 export interface Turns {
   readonly from: number;
   readonly through: number;
@@ -17,14 +17,14 @@ export function* indexesOf({ from, through, step }: Turns): Generator<number> {
   for (let index = from; index <= through; index += step) yield index;
 }
 
-/** The turns after `index`; undefined: there are none. */
+/** Returns the instances after `index`, or undefined if there are none. */
 export function behind(turns: Turns, index: number): Turns | undefined {
   if (index < turns.from) return turns;
   const from = turns.from + (Math.floor((index - turns.from) / turns.step) + 1) * turns.step;
   return from > turns.through ? undefined : { ...turns, from };
 }
 
-/** The turns up to `index`; undefined: there are none. */
+/** Returns the instances up to `index`, or undefined if there are none. */
 export function upTo(turns: Turns, index: number): Turns | undefined {
   if (index >= turns.through) return turns;
   if (index < turns.from) return undefined;
@@ -55,15 +55,15 @@ export class Order {
     return owner;
   }
 
-  /** The first turn of a member after `index`. */
+  /** Returns the first instance of a member after `index`. */
   nextTurn(member: NodeId, index: number): number {
     const rank = this.members.indexOf(member);
-    invariant(rank >= 0, 'a node without turns is asked for its next turn');
+    invariant(rank >= 0, 'the next instance of a non-member is requested');
     const ahead = (rank - (index % this.size) + this.size) % this.size;
     return index + 1 + ahead;
   }
 
-  /** A member's turns after `index` and up to `through`; undefined: there are none. */
+  /** Returns a member's instances after `index` and up to `through`, or undefined if there are none. */
   turnsOf(member: NodeId, index: number, through: number): Turns | undefined {
     const from = this.nextTurn(member, index);
     const step = this.size;

@@ -12,7 +12,8 @@
  * | message | leaves when this is durable |
  * |---|---|
  * | `accept`, `prepare`, `ask`, `chosen`, `decided`, `read`, `read-answer`, heartbeats | nothing |
- * | `skipped`, and `accept` in ballot 0 | that the member reserved these turns (`MenciusState.reserved`): after a restart it uses none of them |
+ * | `skipped`, and `accept` in ballot 0 | that the member reserved these instances (`MenciusState.reserved`): after a restart it
+ * uses none of them |
  * | `promise` | the promise |
  * | `accepted` | value and ballot that were accepted |
  */
@@ -39,8 +40,8 @@ export interface AcceptedValue extends InstanceValue {
 /** Messages about instances. */
 export type InstanceMessage =
   /**
-   * Turns without a value get a no-op. Unless `after` is 0, the proposal is valid only if instance `after` has the owner's value,
-   * so that no later proposal outlives an earlier one.
+   * Instances without a value get a no-op. Unless `after` is 0, the proposal is valid only if instance `after` has the owner's
+   * value, so that no later proposal outlives an earlier one.
    */
   | {
       readonly kind: 'accept';
@@ -50,9 +51,9 @@ export type InstanceMessage =
       readonly values: readonly InstanceValue[];
     }
   | { readonly kind: 'accepted'; readonly ballot: number; readonly turns: Turns }
-  /** The sender has promised `ballot`, for turns of the same owner up to `turns.through`. */
+  /** The sender has promised `ballot`, for instances of the same owner up to the end of the range. */
   | { readonly kind: 'refused'; readonly ballot: number; readonly turns: Turns }
-  /** `held`: the turns for which the sender knows the owner's value. */
+  /** `held`: the instances for which the sender knows the owner's value. */
   | {
       readonly kind: 'prepare';
       readonly ballot: number;
@@ -69,7 +70,7 @@ export type InstanceMessage =
     }
   /** Values accepted in this ballot, or a later one, are decided. */
   | { readonly kind: 'decided'; readonly ballot: number; readonly turns: Turns }
-  /** The owner of the turns will not use them. */
+  /** The owner of these instances will not use them. */
   | { readonly kind: 'skipped'; readonly turns: Turns }
   /** Asks for the values of these instances. */
   | { readonly kind: 'ask'; readonly turns: Turns; readonly held: readonly number[] }
@@ -89,7 +90,7 @@ export type ReadMessage =
 export type MenciusPart = InstanceMessage | ReadMessage;
 
 interface Head {
-  /** Identifies the order of members by which the sender counts turns. */
+  /** Identifies the order of members by which the sender assigns instances. */
   readonly order: number;
   /** The sender has all instances up to here, durably. */
   readonly done: number;
@@ -112,7 +113,7 @@ export interface MenciusHeartbeat extends Head {
   readonly lacksState: boolean;
   /** The highest instance with a value that the sender knows. */
   readonly highest: number;
-  /** Turns of the receiver up to here are taken: others have decided them, or will. */
+  /** Instances of the receiver up to here are taken: others have decided them, or will. */
   readonly takenThrough: number;
   /** How far the sender's instances and ballots reach, for members that have forgotten their promises (`amnesia.ts`). */
   readonly extent: Extent;

@@ -1,7 +1,7 @@
 /**
- * Keeps the log moving: asks for missing values, and revokes the turns of members that are silent or hold up the others.
+ * Keeps the log moving: asks for missing values, and revokes the instances of members that are silent or hold up the others.
  *
- * The leader revokes a range of turns at a time, including some in advance, so that a lost member delays the log
+ * The leader revokes a range of instances at a time, including some in advance, so that a lost member delays the log
  * only once. Other members do it when that takes too long. Revoking a member that is alive is safe: its proposals keep their
  * instances, or are proposed again.
  */
@@ -10,7 +10,7 @@ import type { Instances } from './instances.js';
 import type { Presence } from './presence.js';
 import type { Turns } from './turns.js';
 
-/** Number of rounds for which turns of a silent member are revoked in advance. */
+/** Number of rounds for which instances of a silent member are revoked in advance. */
 const ROUNDS_AHEAD = 32;
 /** The maximum number of instances requested at a time. */
 const ASKED_INSTANCES = 512;
@@ -20,9 +20,9 @@ export interface VigilHost {
   readonly instances: () => Instances;
   readonly presence: Presence;
   readonly decided: () => number;
-  /** Turns after this index may later belong to other members. */
+  /** Instances after this index may later belong to other members. */
   readonly horizon: () => number;
-  /** This member may have used its turns up to here before it started. */
+  /** This member may have used its instances up to here before it started. */
   readonly formerThrough: () => number;
   readonly random: () => number;
   readonly electionTimeoutMs: number;
@@ -56,7 +56,7 @@ export class Vigil {
     this.#revokeMissed(target, nowMs);
   }
 
-  /** Revokes the turns that this member reserved before it restarted. No other member knows that it has forgotten them. */
+  /** Revokes the instances that this member reserved before it restarted. No other member knows that it has forgotten them. */
   #revokeFormerTurns(nowMs: number): void {
     const { id, instances, presence, decided, horizon, formerThrough } = this.#host;
     const isVoter = instances().order.members.includes(id);
@@ -67,9 +67,9 @@ export class Vigil {
   }
 
   /**
-   * Every start reserves further turns, so after several starts in an idle group the first free turn is beyond the horizon. This
-   * member cannot propose then, and the others skip their turns only for an instance that is awaited. So it awaits its last turn
-   * within the horizon, which moves the log and the horizon on.
+   * Every start reserves further instances, so after several starts in an idle group the first free one is beyond the horizon.
+   * This member cannot propose then, and the others skip their instances only for one that is awaited. So it awaits its last
+   * instance within the horizon, which moves the log and the horizon on.
    */
   #approachFreeTurn(): void {
     const { id, instances, decided, horizon, formerThrough } = this.#host;

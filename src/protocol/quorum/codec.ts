@@ -3,18 +3,19 @@
  * varints.
  *
  *   version   7 bytes: u32 low, u24 high
- *   expiry    two bits of the head byte before it (0 never, 1 deleted, 2 given), then the milliseconds when given
+ *   expiry    two bits of the header byte before it (0 never, 1 deleted, 2 given), then the milliseconds when given
  *
- *   mutation  u8 head (expiry), version, [expiry], bucketId, key (length and bytes), value (length and bytes)
+ *   mutation  u8 header (expiry), version, [expiry], bucketId, key (length and bytes), value (length and bytes)
  *   batch     mutations one after the other; messages, the journal and hints have the same bytes
  *
  *   mutate    u8 1 | purpose << 4 | 0x40 when durable; id, count, batch (length and bytes)
  *   mutated   u8 2; id, count, for each note: (position - previous position) * 4 + kind, the version when `newer`
  *   read      u8 3; id, count, for each query: u8 (0 nothing held, 1 version alone, 2 held), [version], bucketId, key
- *   records   u8 4; id, count, for each answer: u8 kind | expiry << 4, then version, [expiry], [value] as the kind has them
+ *   records   u8 4; id, count, for each response: u8 kind | expiry << 4, then version, [expiry], [value] as the kind has them
  *
  * Numbers of kinds and purposes are append-only. A message ends with its last field; the caller checks that no bytes are left over.
- * Decoded keys, values and batches are views of the input. Decoding checks the whole batch, so that a later walk over it never fails
+ * Decoded keys, values and batches are views of the input. Decoding checks the whole batch, so that a later walk over it never
+ * fails
  * in the middle.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
@@ -379,7 +380,7 @@ function decodeAnswer(reader: ByteReader): ReadAnswer {
       return { what: 'removed', version: readVersion(reader) };
   }
   const kind = head & KIND_MASK;
-  if (kind !== ANSWER_VERSION && kind !== ANSWER_RECORD) throw new DecodeError(`no such answer: ${head}`);
+  if (kind !== ANSWER_VERSION && kind !== ANSWER_RECORD) throw new DecodeError(`no such response: ${head}`);
   const version = readVersion(reader);
   const expiresAtMs = readExpiry(reader, head >>> 4);
   if (kind === ANSWER_VERSION) return { what: 'version', version, expiresAtMs };

@@ -2,7 +2,7 @@
  * The quorum core of one node: no I/O, no clock, no timers. `types.ts` has its inputs and effects.
  *
  * Source: DeCandia et al., "Dynamo" (SOSP 2007). The parts: `writes` and `reads` coordinate, `participant` serves other
- * coordinators; `queries` and `mending` gather the messages to one peer, `peers` and `latency` decide which peers to ask first,
+ * coordinators; `queries` and `read-repair` gather the messages to one peer, `peers` and `latency` decide which peers to ask first,
  * `time/hybrid-clock.ts` assigns versions.
  *
  * Invariants:

@@ -52,7 +52,7 @@ export class QuorumOutbox {
     this.#journal.push(batch);
   }
 
-  /** `journal` for a batch whose sync the core waits for. Returns the token for `persisted`. */
+  /** `journal` for a batch whose sync the core waits for. Returns the id for `persisted`. */
   journalAwaited(batch: MutationBatch): number {
     this.#journal.push(batch);
     this.#awaited = true;

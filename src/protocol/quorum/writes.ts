@@ -52,7 +52,7 @@ export class Writes {
   readonly #open: WriteBatch[] = [];
   /** Closed batches that wait for peers, the journal or a time-out. */
   readonly #closed: WriteBatch[] = [];
-  /** Batches whose local copy waits for the journal, with the token for `persisted`; oldest first. */
+  /** Batches whose local copy waits for the journal, with the id for `persisted`; oldest first. */
   #unsynced: { readonly batch: WriteBatch; readonly token: number }[] = [];
   readonly #spareEncoders: MutationEncoder[] = [];
   readonly #brake = new LagBrake();

@@ -39,7 +39,7 @@ import { RaftState } from './state.js';
 import { Transfer } from './transfer.js';
 import type { RaftEffects, RaftMessage } from './types.js';
 
-/** Without a shared pace ticks come at least this often. */
+/** Without a shared heartbeat schedule, ticks come at least this often. */
 const LONGEST_TICK_MS = 125;
 
 /** A tick that is late by less than this does not count as a blocked event loop. */
@@ -236,7 +236,7 @@ export class RaftCore implements LogCore {
     this.#advanceTime(nowMs);
     const state = this.state;
     const { electionTimeoutMs, heartbeatIntervalMs } = state.options;
-    // With a pace, a node announces its next tick, which may be late; otherwise ticks are regular.
+    // With a heartbeat schedule, a node announces its next tick, which may be late; otherwise ticks are regular.
     if (state.options.pace === undefined)
       this.#noteDelay(this.#lastTickMs + Math.min(electionTimeoutMs / 2, LONGEST_TICK_MS));
     // The grace period is not renewed on consecutive stalls: an event loop that is always this slow must still act on timeouts.

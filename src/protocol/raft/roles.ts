@@ -4,11 +4,11 @@
  *   follower      -> follower       a newer term, or a leader made itself known
  *   follower      -> pre-candidate  no leader heard for an election time-out
  *   follower      -> candidate      asked by a leader that hands over; or alone in its group
- *   pre-candidate -> pre-candidate  no answer: asks again
+ *   pre-candidate -> pre-candidate  no response: retries
  *   pre-candidate -> candidate      a majority would vote for it
  *   candidate     -> pre-candidate  no majority within a time-out
  *   candidate     -> leader         a majority voted for it
- *   any but leader-> follower       a leader of this term, a newer term, a majority of refusals
+ *   any but leader-> follower       a leader of this term, a newer term, a majority of rejections
  *   leader        -> follower       a newer term, or no majority heard for an election time-out
  */
 import { invariant } from '../../base/errors.js';
@@ -41,7 +41,7 @@ export class Roles {
 
   #pass(to: Role): void {
     const state = this.#state;
-    invariant(PASSAGES[state.role].includes(to), `there is no passage from ${state.role} to ${to}`);
+    invariant(PASSAGES[state.role].includes(to), `there is no transition from ${state.role} to ${to}`);
     state.role = to;
   }
 

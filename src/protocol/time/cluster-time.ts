@@ -9,7 +9,7 @@
  *
  * A node that starts votes for its wall clock, or for the time of the others if they have already agreed on one. It keeps that
  * vote until its time has been steady for a while, so that nodes that find each other do not chase each other's changes; then it
- * votes for its present time. Moving a vote to the median does not move the median.
+ * votes for its current time. Moving a vote to the median does not move the median.
  *
  * Invariants:
  * - after a node has agreed with others its wall clock is never read again;

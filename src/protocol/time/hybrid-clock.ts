@@ -94,7 +94,7 @@ export class HybridClock {
     if (atLeastAbove > 0) logical = Math.max(logical, Math.floor(atLeastAbove / MAX_ORDINALS) + 1);
     const version = logical * MAX_ORDINALS + this.#ordinal;
     if (version > highestVersionAt(timeMs, this.#maxDriftMs)) return 0;
-    invariant(logical < END_MS * COUNTERS_PER_MS, 'versions have no room for the present time');
+    invariant(logical < END_MS * COUNTERS_PER_MS, 'the current time does not fit into a version');
     this.#latest = logical;
     if (atLeastAbove > 0) this.#observed = logical;
     return version;

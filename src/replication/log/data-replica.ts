@@ -377,7 +377,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   /**
-   * Makes a cut in a log to which other members propose too. After the cut all members hold back their answers for `pauseMs`
+   * Makes a cut in a log to which other members propose too. After the cut all members hold back their replies for `pauseMs`
    * (`open-cuts.ts`).
    */
   cutOpenly(pauseMs: number, done: (aheadMs: number | undefined) => void): void {

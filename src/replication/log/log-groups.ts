@@ -186,7 +186,7 @@ export class LogGroups implements ReplicationRuntime {
     return replica?.isMember === true ? replica : undefined;
   }
 
-  /** Returns the route to the group that owns the slot in the present map. */
+  /** Returns the route to the group that owns the slot in the current map. */
   routeOfSlot(slot: number): LogRoute | undefined {
     return this.routes.get(this.#map?.slotOwners[slot] ?? 0);
   }

@@ -1,21 +1,21 @@
 /**
- * The time of one group's log, which determines when its keys expire. It is the newest time stamp in the log, advanced by the
- * monotonic clock since this node received it. The leader stamps entries with it. The other members advance it too, so that a
+ * The time of one group's log, which determines when its keys expire. It is the newest timestamp in the log, advanced by the
+ * monotonic clock since this node received it. The leader timestamps entries with it. The other members advance it too, so that a
  * new leader starts from the previous one's time. It is never behind cluster time, and ahead of it only if the log already is.
  *
- * Invariant: it does not depend on a wall clock without the agreement of other nodes, except in a log without a time stamp.
+ * Invariant: it does not depend on a wall clock without the agreement of other nodes, except in a log without a timestamp.
  */
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import { RecentMaximum } from '../../protocol/time/recent-maximum.js';
 
-/** How long a leader waits for its peers' time before it stamps entries without it. */
+/** How long a leader waits for its peers' time before it timestamps entries without it. */
 const AGREED_WITHIN_MS = 1000;
 
 export class LogTime {
   readonly #cluster: ClusterTime;
   readonly #startedAtMs: number;
   #stampMs = 0;
-  /** Log time minus monotonic time, less the transmission time of each stamp. */
+  /** Log time minus monotonic time, less the transmission time of each timestamp. */
   readonly #offset = new RecentMaximum();
 
   constructor(cluster: ClusterTime, monotonicMs: number) {
@@ -23,7 +23,7 @@ export class LogTime {
     this.#startedAtMs = monotonicMs;
   }
 
-  /** Records the newest time stamp that was applied here. It is called often, so that a new stamp is noticed soon. */
+  /** Records the newest timestamp that was applied here. It is called often, so that a new one is noticed soon. */
   follow(stampMs: number, monotonicMs: number): void {
     if (stampMs <= this.#stampMs) return;
     this.#stampMs = stampMs;
@@ -31,14 +31,14 @@ export class LogTime {
   }
 
   /**
-   * Returns false for a moment after the start, when this node might stamp entries with an earlier time than its peers. Keys
+   * Returns false for a moment after the start, when this node might timestamp entries with an earlier time than its peers. Keys
    * written then would expire too early once it has learned their time.
    */
   mayStamp(monotonicMs: number): boolean {
     return this.#cluster.isAgreed || monotonicMs - this.#startedAtMs >= AGREED_WITHIN_MS;
   }
 
-  /** Returns the time stamp for an entry that is proposed now. */
+  /** Returns the timestamp for an entry that is proposed now. */
   stamp(monotonicMs: number): number {
     const offsetMs = this.#offsetMs(monotonicMs);
     this.#offset.note(offsetMs, monotonicMs);

@@ -1,4 +1,4 @@
-/** Gives entries from the logs of this node to members that have lost some of theirs. */
+/** Serves entries from the logs of this node to members that have lost some of theirs. */
 import type { LogEntry, LogReader, LogStatus } from '../../protocol/log-core.js';
 import type { LogOutline, TermSpan } from '../../protocol/raft/log-outline.js';
 import { entriesOf, type LogDonor, outlineOf } from './log-exchange.js';

@@ -2,9 +2,7 @@
  * The messages by which members of a group exchange slots: a request, the response in chunks, and progress reports.
  *
  *   chunk = transferId | number | isLast u8 | index | term | count | bucket* | count u32 | (slot u16 | content u8 | rest)*
- *           rest of `same`: state; of `part`: part; of `lastPart`: part | state; of `remains`: a part of them (`store/slots/remains.ts`)
- *   part  = length u32 | bytes (`store/slots/slot-stream.ts`)
- *   state = reflectsIndex | history bytes
+ *           rest of `same`: state; of `part`: part; of `lastPart`: part | state; of `remains`: a part of the salvaged records (`store/slots/remains.ts`) part  = length u32 | bytes (`store/slots/slot-stream.ts`) state = reflectsIndex | history bytes
  *
  * All integers are varints unless the list says otherwise.
  */

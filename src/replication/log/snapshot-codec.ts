@@ -1,5 +1,5 @@
 /**
- * The messages of a snapshot: a member replaces its state by a newer one. The leader sends the snapshot metadata (`head`), the
+ * The messages of a snapshot: a member replaces its state by a newer one. The leader sends the snapshot metadata , the
  * member fetches the slots from any members (`slot-fetcher.ts`), and then the leader confirms that the log can continue.
  */
 import { buffer, type Codec, mapped, record, u8, variants, varint } from '../../base/codec.js';

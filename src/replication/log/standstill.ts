@@ -40,7 +40,7 @@ export function standstillOf(member: LeaderlessMember): string | undefined {
   for (const voters of [configuration.voters, configuration.outgoing]) {
     const lost = voters.filter((voter) => memberIds.nodeOf(voter) === undefined);
     if (lost.length > 0 && lost.length * 2 >= voters.length)
-      return `${lost.map(nodeIdOf).join(' and ')} lost their disks before others had taken their place: ${RESTORE}`;
+      return `${lost.map(nodeIdOf).join(' and ')} lost their disks before they were replaced: ${RESTORE}`;
   }
   return undefined;
 }

@@ -1,6 +1,6 @@
 /**
  * Enforces the limits of eventual buckets on a node. In each loop iteration it runs the `BucketBounds` of each such bucket
- * (`src/store/quorum/bucket-bounds.ts`), and sends their notifications ("news") about removed and used keys to the other replicas
+ * (`src/store/quorum/bucket-bounds.ts`), and sends their notifications  about removed and used keys to the other replicas
  * of each key.
  *
  * None of this is in the journal. After a crash, keys that were evicted since the last checkpoint exist again, count as used at

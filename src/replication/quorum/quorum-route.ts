@@ -311,7 +311,7 @@ export class QuorumRoute implements Route {
       return;
     }
     if (!this.#parts.replica.takesMutations) {
-      completion.complete(ErrorReply.of('OVERLOADED', 'too much waits to be written back to disk'));
+      completion.complete(ErrorReply.of('OVERLOADED', 'too much data is waiting to be written to disk'));
       return;
     }
     const replicas = this.#parts.sets.of(this.#group, bucket.id, write.key);

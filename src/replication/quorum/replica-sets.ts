@@ -139,7 +139,7 @@ export class ReplicaSets {
   }
 
   /**
-   * Returns the replicas that can answer for all keys of a group, or for the part that contains this key hash (`token`). New
+   * Returns the replicas that can answer for all keys of a group, or for the part that contains this key hash . New
    * replicas can do so once they have everything.
    */
   answering(group: number, bucketId: number, token: number | undefined): AnsweringReplicas[] {

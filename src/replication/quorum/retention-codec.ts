@@ -1,9 +1,9 @@
 /**
- * Encodes notifications ("news") between replicas of buckets with limits (`src/store/quorum/bucket-bounds.ts`). The code is
+ * Encodes notifications  between replicas of buckets with limits (`src/store/quorum/bucket-bounds.ts`). The code is
  * written by hand for speed, because there can be one for each write.
  *
- *   message: news*
- *   news:    what u8 | bucketId varint | key bytes | version varint      1 idle, 2 evicted, 3 no room
+ *   message: item*
+ *   item:    what u8 | bucketId varint | key bytes | version varint      1 idle, 2 evicted, 3 no space
  *                                                  | frequency u8         4 used
  *
  * Notifications have no response, and lost ones are not resent.
@@ -68,6 +68,6 @@ function reasonOf(what: number): RemovalReason {
     case NO_ROOM:
       return 'no-room';
     default:
-      throw new DecodeError(`news of a kind ${what} that is unknown`);
+      throw new DecodeError(`unknown notification kind ${what}`);
   }
 }

@@ -2,7 +2,7 @@
  * The requests that a node sends to other nodes for a backup, and their responses.
  *
  *   backup       id varint | request as JSON
- *   backupReply  id varint | isAnswered u8 | response, or an error message (UTF-8)
+ *   backupReply  id varint | isSuccess u8 | response, or an error message (UTF-8)
  *
  * Invariant: every request completes, with a response or at its deadline.
  */

@@ -23,7 +23,7 @@ const CHECKSUM_BYTES = 4;
 /** Chunk types. Numbers may be added, but never changed or reused. */
 const PIECE = { head: 1, records: 2, end: 3, failure: 4, changes: 5, moment: 6, level: 7 } as const;
 
-/** The header: the first chunk of a backup. */
+/** The metadata of a backup, which is its first chunk. */
 export interface BackupHead {
   /** A random id, which is unique for each backup. */
   readonly id: string;
@@ -54,7 +54,7 @@ export interface BackupEnd {
 export interface BackupMoment {
   readonly moment: number;
   readonly atMs: number;
-  /** The buckets whose policy differs from the one in the header. Absent if there are none. */
+  /** The buckets whose policy differs from the one in the metadata. Absent if there are none. */
   readonly changedBuckets?: readonly BucketDescription[];
 }
 
@@ -230,7 +230,7 @@ export async function* readBackup(
       if (read.kind === 'end') {
         const { end } = read;
         if (end.pieces !== pieces || end.checksum !== checksum || end.records !== records)
-          throw damaged('pieces of the backup are missing or were moved');
+          throw damaged('chunks of the backup are missing or were moved');
         hasEnded = true;
       } else if (read.kind === 'records') records += read.records.length;
       pieces++;
@@ -298,7 +298,7 @@ function readPiece(
         throw new QuoinError('BACKUP_FAILED', `the backup was not finished: ${code}: ${message}`);
       }
       default:
-        throw new DecodeError('a piece of an unknown kind');
+        throw new DecodeError('a chunk of an unknown kind');
     }
   } catch (error) {
     if (error instanceof QuoinError) throw error;

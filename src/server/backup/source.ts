@@ -156,7 +156,7 @@ export class BackupSource {
   #next(run: string, group: number): Buffer {
     const taken = this.#taken.get(nameOf(run, group));
     if (taken === undefined)
-      throw new QuoinError('BACKUP_FAILED', 'the node has restarted, or was not asked for long');
+      throw new QuoinError('BACKUP_FAILED', 'the node has restarted, or dropped the copy after an idle time');
     taken.lastAskedMs = this.#parts.env.clock.monotonicMs();
     const { copy } = taken;
     const block = copy.take();

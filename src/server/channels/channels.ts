@@ -199,7 +199,7 @@ export class Channels implements MessageReceiver {
     const others = (known.current?.nodes ?? []).filter(({ id }) => id !== self && membership.reachable(id));
     if (others.length === 0) return Promise.resolve([]);
     if (this.#open.size >= LIMITS.maxChannelQuestions)
-      throw new QuoinError('OVERLOADED', 'too many messages of channels wait for the answers of other nodes');
+      throw new QuoinError('OVERLOADED', 'too many channel messages are waiting for responses from other nodes');
     const id = ++this.#lastId;
     const body = encode(numberedQuestion, { id, question });
     const asked = others.filter((node) => this.#send(node.id, MESSAGE.channelQuestion, body));

@@ -1,11 +1,12 @@
 /**
  * Keyspace events, as in Redis: changes of keys as messages, in channels such as `__keyevent@0__:expired`.
  *
- * The node of a subscriber reads them from the feed of changes (`../watches`) and gives them to its own clients. So each subscriber gets
+ * The node of a subscriber reads them from the feed of changes (`../watches`) and gives them to its own clients. So each
+ * subscriber gets
  * an event once, at whatever node it is, also when a leader fails. Buckets without such a subscriber here are not followed.
  *
- * `notify-keyspace-events` belongs to the whole cluster: the node where it is set tells the others, and those that start later
- * (`channels.ts`). The latest choice counts.
+ * `notify-keyspace-events` belongs to the whole cluster: the node where it is set notifies the others, including those that start
+ * later (`channels.ts`). The latest choice counts.
  */
 import { slotOfToken, TOKEN_END } from '../../base/slots.js';
 import type { KnownMap } from '../../cluster/known-map.js';

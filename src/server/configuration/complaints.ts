@@ -8,7 +8,7 @@ export interface Complaint {
   readonly message: string;
 }
 
-/** At most this many complaints are shown. The others are counted. */
+/** At most this many issues are shown. The others are counted. */
 const SHOWN_COMPLAINTS = 8;
 
 export function keyAndMessage(complaint: Complaint): string {
@@ -23,7 +23,7 @@ export function joinComplaints(texts: readonly string[]): string {
   return more > 0 ? `${shown}; and ${more} more` : shown;
 }
 
-/** Translates the errors of the schema into complaints. */
+/** Translates the errors of the schema into issues. */
 export function complaintsOf(error: z.ZodError, schema: z.ZodType, value: unknown): Complaint[] {
   const complaints: Complaint[] = [];
   for (const issue of error.issues) {

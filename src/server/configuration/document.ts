@@ -1,5 +1,5 @@
 /**
- * The text of a configuration file with the position of each key, so that every complaint can name the line, and with the `--set`
+ * The text of a configuration file with the position of each key, so that every error can name the line, and with the `--set`
  * changes applied on top.
  *
  * Invariants:
@@ -80,7 +80,7 @@ export class ConfigurationSource {
       .filter(({ value }) => value !== '');
   }
 
-  /** Wraps a configuration that a program gives as a value. Complaints name `origin`, and no line. */
+  /** Wraps a configuration that a program gives as a value. Errors name `origin`, and no line. */
   static ofValue(value: unknown, origin: string): ConfigurationSource {
     const source = ConfigurationSource.ofText('', origin);
     source.#value = value;

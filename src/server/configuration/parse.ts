@@ -1,7 +1,7 @@
 /**
  * Turns text into a `NodeConfiguration`, in stages: YAML, the schema's rules, features that this version lacks, and the rules
- * between keys. Every complaint names the location (file and line, or `--set`), the key, the rule and, where one is known, the
- * likely fix. All complaints of a stage are reported together.
+ * between keys. Every error names the location (file and line, or `--set`), the key, the rule and, where one is known, the
+ * likely fix. All errors of a stage are reported together.
  */
 
 import { formatAddress, isLoopbackHost, isWildcardHost, parseAddress } from '../../base/address.js';
@@ -54,7 +54,7 @@ export function parseConfiguration(
 }
 
 /**
- * Checks a configuration that is given as a value, with the keys and rules of the file. Complaints name `origin` instead of the
+ * Checks a configuration that is given as a value, with the keys and rules of the file. Errors name `origin` instead of the
  * file. Throws CONFIG_INVALID.
  */
 export function checkConfiguration(value: unknown, origin: string): NodeConfiguration {
@@ -238,7 +238,7 @@ function tlsFrom({
   };
 }
 
-/** Complaints about settings that a ring without a master does not support. */
+/** Returns issues for settings that a ring without a master does not support. */
 function brokenOnRing({ cluster, node, buckets }: ConfigurationDocument): Complaint[] {
   if (cluster.topology !== 'chord')
     return cluster.successors === undefined

@@ -64,7 +64,7 @@ function size(range: { readonly minBytes: number; readonly maxBytes: number }) {
 
 /**
  * Accepts one of several words, in upper or lower case. `later` are words for features that this version lacks: they are accepted
- * so that `unsupported.ts` can name the feature, but complaints do not suggest them.
+ * so that `unsupported.ts` can name the feature, but errors do not suggest them.
  */
 function oneOf<const Value extends string, const Later extends string = never>(
   values: readonly Value[],
@@ -87,7 +87,7 @@ function numberOf(value: unknown): unknown {
 }
 
 /**
- * Accepts text. A value of type number can only come from a program, because numbers in a file arrive as text, so the complaint
+ * Accepts text. A value of type number can only come from a program, because numbers in a file arrive as text, so the error
  * asks for quotes.
  */
 function text(wanted: string) {

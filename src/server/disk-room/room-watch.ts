@@ -168,11 +168,11 @@ export class RoomWatch {
       const reason = this.#refusal === undefined ? {} : { error: this.#refusal.message };
       this.#logger.error(
         { ...facts, ...reason },
-        'the disk is full: this node takes no writes but deletions until there is room',
+        'the disk is full: this node takes no writes but deletions until there is free space',
       );
     } else if (state === 'low')
-      this.#logger.warn(facts, 'little room is left on the disk: free some, or writes will be refused');
-    else this.#logger.info(facts, 'there is room on the disk again');
+      this.#logger.warn(facts, 'little space is left on the disk: free some, or writes will be refused');
+    else this.#logger.info(facts, 'there is free space on the disk again');
   }
 
   #refused(error: Error): boolean {

@@ -12,7 +12,7 @@ export interface PeriodicBalanceOptions {
   readonly self: NodeId;
   readonly logger: Logger;
   readonly leaders: Leaders;
-  /** 0: never. */
+  /** The interval between rebalancings, or 0 to disable them. */
   readonly everyMs: number;
 }
 

@@ -25,7 +25,7 @@ export function checkBalanceable({ nodes, arrangement }: ClusterMap, by: Measure
   const leaving = nodes.find((node) => node.leaving === true);
   if (leaving !== undefined)
     throw refused(
-      `node '${leaving.id}' is leaving, and its slots are on their way to others; ask again when it has left`,
+      `node '${leaving.id}' is leaving, and its slots are migrating to others; retry when it has left`,
     );
   if (arrangement?.placement === 'modulo' && by !== 'slots')
     throw refused(
@@ -39,7 +39,7 @@ function checkMeasured(reports: readonly SlotReport[]): void {
   if (latest === undefined || latest.measuredMs >= LEAST_MEASURED_MS) return;
   const { group, measuredMs } = latest;
   throw refused(
-    `the load of group ${group} has been measured for ${Math.floor(measuredMs / 1000)} s, since it got a new leader or new slots, or a node started; ask again in ${Math.ceil((LEAST_MEASURED_MS - measuredMs) / 1000)} s`,
+    `the load of group ${group} has been measured for ${Math.floor(measuredMs / 1000)} s, since it got a new leader or new slots, or a node started; retry in ${Math.ceil((LEAST_MEASURED_MS - measuredMs) / 1000)} s`,
   );
 }
 

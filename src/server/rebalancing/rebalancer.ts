@@ -26,7 +26,7 @@ import { ProgressMeter } from './progress-meter.js';
 import { type SlotMeasurement, type SlotReport, slotReport } from './slot-report.js';
 import type { Measure, MoveProgress, RebalancePlan } from './types.js';
 
-/** Nodes that have not responded are asked again after this time. If the leader of a group is missing, all nodes are asked. */
+/** Nodes that have not responded are queried again after this time. If the leader of a group is missing, all nodes are asked. */
 const ASK_AGAIN_MS = 300;
 const ANSWERS_WITHIN_MS = 5000;
 /** Reading or writing this number of bytes counts as one more request. */
@@ -131,8 +131,8 @@ export class Rebalancer implements MessageReceiver {
       throw new QuoinError(
         'NO_LEADER',
         leaderless.length > 0
-          ? `the leader of group ${leaderless.join(', ')} did not say in time what its slots hold; no slot has been moved`
-          : `${this.#silentIn(gathering).join(', ')} did not say in time which slots are used; no slot has been moved`,
+          ? `the leader of group ${leaderless.join(', ')} did not report the size of its slots in time; no slot has been moved`
+          : `${this.#silentIn(gathering).join(', ')} did not report the load of the slots in time; no slot has been moved`,
       );
     } finally {
       this.#gatherings.delete(gathering.request);

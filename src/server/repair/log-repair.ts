@@ -161,7 +161,7 @@ class LogRepair implements LogDonor {
         'the log was damaged, and has been repaired',
       );
       for (const { path, offset, lengthBytes, held } of places)
-        logger.debug({ file: path, offset, lengthBytes, held }, 'damaged place of the log');
+        logger.debug({ file: path, offset, lengthBytes, held }, 'damaged region of the log');
       this.#lost.report(logger);
       return places.length;
     } finally {

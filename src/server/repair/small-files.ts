@@ -2,15 +2,13 @@
  * Rebuilds damaged files of a data directory if their content follows from other files. All other damaged files stay unchanged,
  * and the node refuses to start, with an error that names a remedy.
  *
- * | file | rebuilt from | because |
- * |---|---|---|
- * | `node.json` | the configuration and the cluster map | the segments of the log contain the checksum of the incarnation that
- * the map names |
- * | `log.json` | `log.end` and the segments | `log.end` names the newest segment that was written to |
- * | `log.end` | the other nodes, which report what the log must hold (`log-repair.ts`), or for a single node the log, if it is
- * intact | only one file is damaged at a time |
- * | `starts.json` | nothing: the node counts as a copy | it waits until all others confirm that they know nothing newer |
- * | `cluster.json` | the checkpoint of group 0 | its log is no longer replayed on an older map |
+ * - `node.json` is rebuilt from the configuration and the cluster map: the segments of the log contain the checksum of the
+ *   incarnation that the map names.
+ * - `log.json` is rebuilt from `log.end` and the segments: `log.end` names the newest segment that was written to.
+ * - `log.end` is rebuilt from the other nodes, which report what the log must hold (`log-repair.ts`), or for a single node from
+ *   the log, if it is intact. This assumes that only one file is damaged at a time.
+ * - `starts.json` has no source, so the node counts as a copy: it waits until all others confirm that they know nothing newer.
+ * - `cluster.json` is rebuilt from the checkpoint of group 0, whose log is no longer replayed on an older map.
  */
 import type { Logger } from '../../base/logger.js';
 import { sealJson, unsealJson } from '../../base/sealed-json.js';

@@ -18,7 +18,7 @@ export interface Joining {
 export type WaitRequest = Joining | { readonly kind: 'leave'; readonly number: number };
 
 /**
- * `queued` confirms that the wait is in the queue. `turn` is a wake-up: the wait may run its command, because elements are
+ * `queued` confirms that the wait is in the queue. 'turn' is a wake-up: the wait may run its command, because elements are
  * available for its demand with this index.
  */
 export type WaitNotice =

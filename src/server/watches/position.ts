@@ -124,7 +124,7 @@ export class PositionTexts {
       if (!(error instanceof DecodeError)) throw error;
       throw new QuoinError(
         'WRONG_ARGUMENTS',
-        'after must be the position of a change, or 0 for the present state',
+        'after must be the position of a change, or 0 to start with a snapshot',
       );
     }
   }

@@ -7,7 +7,7 @@
  * section 0 is common to all types.
  *
  *   owner     section 0 without a name: holds the key of a collection whose elements expire on their own
- *   left over a removal marker: id 0, section 0, named by the id of a removed collection that still has (invisible) elements.
+ *   removal   a removal marker: id 0, section 0, named by the id of a removed collection that still has (invisible) elements.
  *             If a section and a name follow the id, it marks a range of elements: from there to the section and name in the value
  *
  * No name or value contains the slot, because a restore may put the records into another one.

@@ -1,10 +1,10 @@
 /**
- * What a bucket stores under a user's key: a plain string, the metadata (`head`) of a collection or of a large string, whose
- * elements or chunks (`pieces`) are separate records, or a small collection with its elements inline.
+ * What a bucket stores under a user's key: a plain string, the metadata of a collection or of a large string, whose
+ * elements or chunks are separate records, or a small collection with its elements inline.
  *
- *   head   = mark, type u8 (1 hash, 2 list, 3 set, 4 sorted set, 5 stream), id 10 bytes, count varint, details
+ *   meta   = mark, type u8 (1 hash, 2 list, 3 set, 4 sorted set, 5 stream), id 10 bytes, count varint, details
  *   inline = mark, 64 + type u8, count varint, records (`inline-records.ts`)
- *   pieces = mark, 128, id 10 bytes, length varint, bytes of each chunk varint
+ *   chunks = mark, 128, id 10 bytes, length varint, bytes of each chunk varint
  *   string = its bytes; one that begins with the mark has a zero byte after the mark
  *
  * Invariant: only the mark distinguishes metadata from strings. Buckets without collections (eventual ones) store strings as they
@@ -166,7 +166,7 @@ export function storedString(value: Buffer): Buffer {
 export function stringIn(stored: Buffer): Buffer {
   if (!isMarked(stored)) return stored;
   if (typeOfStored(stored) !== 'string') throw WRONG_TYPE;
-  invariant(stored[MARK.length] === STRING, 'the head of pieces is read as a string');
+  invariant(stored[MARK.length] === STRING, 'the metadata of chunks is read as a string');
   return Buffer.concat([MARK, stored.subarray(ESCAPE.length)]);
 }
 

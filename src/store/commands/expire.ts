@@ -85,7 +85,7 @@ export const persist = defineCommand({
   flags: ['write', 'fast'],
   category: 'generic',
   since: '2.2.0',
-  summary: 'Takes the expiry off a key.',
+  summary: 'Removes the expiry of a key.',
   syntax: 'key',
   complexity: 'O(1)',
   inEventualBuckets: 'read-modify-write',

@@ -10,7 +10,7 @@ export const getset = defineCommand({
   flags: ['write', 'denyoom', 'fast'],
   category: 'string',
   since: '1.0.0',
-  summary: 'Sets the value of a key and returns the one before.',
+  summary: 'Sets the value of a key and returns the previous one.',
   syntax: 'key value',
   complexity: 'O(1)',
   valueAfterKey: 1,

@@ -72,7 +72,7 @@ export const object = defineCommand({
   flags: ['readonly'],
   category: 'generic',
   since: '2.2.3',
-  summary: 'Tells how a value is kept.',
+  summary: 'Returns information about how a value is stored.',
   subcommands: ['encoding', 'freq', 'idletime', 'refcount'],
   syntax: '(ENCODING|FREQ|IDLETIME|REFCOUNT) key',
   complexity: 'O(1)',

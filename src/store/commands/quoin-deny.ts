@@ -17,7 +17,7 @@ export const quoinDeny = defineCommand({
   arity: 2,
   flags: ['write', 'fast'],
   category: 'generic',
-  summary: 'Refuses a write for which there is no room.',
+  summary: 'Rejects a write for which there is not enough memory.',
   inEventualBuckets: 'control',
   execute() {
     return OUT_OF_MEMORY;

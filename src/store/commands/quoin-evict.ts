@@ -22,7 +22,7 @@ export const quoinEvict = defineCommand({
   arity: -3,
   flags: ['write', 'fast'],
   category: 'generic',
-  summary: 'Removes keys that the bounds of their bucket leave no room or time for.',
+  summary: 'Removes keys that exceed the memory or idle limit of their bucket.',
   inEventualBuckets: 'control',
   validate: check,
   execute(context, args) {

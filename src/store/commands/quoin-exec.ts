@@ -32,7 +32,7 @@ export const quoinExec = defineCommand({
   arity: 3,
   flags: ['write', 'denyoom'],
   category: 'transactions',
-  summary: 'Carries out the commands of a transaction.',
+  summary: 'Executes the commands of a transaction.',
   inEventualBuckets: 'read-modify-write',
   validate(args) {
     const transaction = parseTransaction(args[1]!);

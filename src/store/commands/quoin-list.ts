@@ -26,7 +26,7 @@ export const quoinList = defineCommand({
   arity: 4,
   flags: ['readonly'],
   category: 'generic',
-  summary: 'Walks the keys with a prefix.',
+  summary: 'Iterates over the keys with a prefix.',
   inEventualBuckets: 'scan',
   validate: check,
   cursorToken(args) {

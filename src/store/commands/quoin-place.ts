@@ -60,7 +60,7 @@ export const quoinPlace: CommandDefinition = defineCommand({
   category: 'generic',
   since: '0.3.0',
   rightsCategories: ['dangerous'],
-  summary: 'Puts a record of a backup in place.',
+  summary: 'Writes a record from a backup.',
   syntax: 'key element [value unix-time-milliseconds]',
   complexity: 'O(1)',
   inEventualBuckets: 'collection',

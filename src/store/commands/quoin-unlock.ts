@@ -11,7 +11,7 @@ export const quoinUnlock = defineCommand({
   arity: 3,
   flags: ['write', 'fast'],
   category: 'generic',
-  summary: 'Leaves the queue of a lock, or gives the lock back.',
+  summary: 'Leaves the queue of a lock, or releases the lock.',
   inEventualBuckets: 'read-modify-write',
   execute(context, args) {
     return new Locks(context).leave(args[0]!, parseCount(args[1]) ?? 0) ? 1 : 0;

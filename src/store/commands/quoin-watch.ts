@@ -13,7 +13,7 @@ export const quoinWatch = defineCommand({
   arity: 2,
   flags: ['readonly', 'fast'],
   category: 'transactions',
-  summary: 'Returns what tells a transaction whether a key has changed.',
+  summary: 'Returns the value by which a transaction detects a change of a key.',
   inEventualBuckets: 'read',
   peeks: true,
   execute(context, args) {

@@ -64,7 +64,7 @@ export const randomkey = defineCommand({
   flags: ['readonly'],
   category: 'generic',
   since: '1.0.0',
-  summary: 'Returns some key.',
+  summary: 'Returns a random key.',
   syntax: '',
   complexity: 'O(1)',
   inEventualBuckets: 'scan',

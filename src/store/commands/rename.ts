@@ -12,7 +12,7 @@ export const rename = defineCommand({
   flags: ['write'],
   category: 'generic',
   since: '1.0.0',
-  summary: 'Gives the value of a key to another name, whatever that held.',
+  summary: 'Renames a key, and overwrites the destination.',
   syntax: 'key newkey',
   complexity: 'O(1)',
   keyAccess: ['both', 'write'],

@@ -11,7 +11,7 @@ export const renamenx = defineCommand({
   flags: ['write', 'fast'],
   category: 'generic',
   since: '1.0.0',
-  summary: 'Gives the value of a key to another name that is not taken.',
+  summary: 'Renames a key unless the destination exists.',
   syntax: 'key newkey',
   complexity: 'O(1)',
   keyAccess: ['both', 'write'],

@@ -52,7 +52,7 @@ export const restore: CommandDefinition = defineCommand({
   category: 'generic',
   since: '2.6.0',
   rightsCategories: ['dangerous'],
-  summary: 'Gives a key the value that DUMP has returned.',
+  summary: 'Creates a key from the output of DUMP.',
   syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
   complexity: 'O(N) for N bytes or elements',
   inEventualBuckets: 'read-modify-write',

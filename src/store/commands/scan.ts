@@ -52,7 +52,7 @@ export const scan = defineCommand({
   flags: ['readonly'],
   category: 'generic',
   since: '2.8.0',
-  summary: 'Walks the keys bit by bit.',
+  summary: 'Iterates over the keys.',
   syntax: 'cursor [MATCH pattern] [COUNT count] [TYPE type]',
   complexity: 'O(COUNT) for each call, O(N) for a whole iteration over N keys',
   inEventualBuckets: 'scan',

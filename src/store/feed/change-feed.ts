@@ -204,7 +204,7 @@ export class ChangeFeed {
   }
 
   /**
-   * Called before an entry that imports slots raises the version. `giver`, the source group, is undefined in logs of earlier
+   * Called before an entry that imports slots raises the version. `giver` is undefined in logs of earlier
    * versions of Quoin.
    */
   adopted(giver: number | undefined, givenVersion: number): void {

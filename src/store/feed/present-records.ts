@@ -1,5 +1,5 @@
 /**
- * Reads a snapshot of a bucket's records as of the last applied entry, in chunks ordered by key hash (token). Watchers start from
+ * Reads a snapshot of a bucket's records as of the last applied entry, in chunks ordered by key hash. Watchers start from
  * it when the history does not reach back to their position.
  */
 import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../base/slots.js';

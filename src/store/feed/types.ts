@@ -1,6 +1,6 @@
 /** What a change feed knows of its log besides the changes. Stored histories keep it too. */
 
-/** Records an import of slots from another group, the source (`giver`). */
+/** Records an import of slots from another group, the source. */
 export interface Adoption {
   /** The version of the entry in this group's log. */
   readonly version: number;

@@ -3,7 +3,7 @@
  * `quoin.with-pieces`:
  *
  *   first    the command's first key, so that it is routed like the command
- *   second   command id varint | time ahead f64 | longest whole value varint | piece bytes varint | packed u8 | key number varint *
+ *   second   command id varint | time ahead f64 | longest whole value varint | chunk bytes varint | packed u8 | key number varint *
  *   further  the command's arguments. When they are packed: the metadata of one chunked string, which has them as count varint |
  *   bytes *
  *

@@ -20,7 +20,7 @@
  *
  * A removal reported by another replica is repeated here, unless the key is in use here (in this period or the last): then the
  * report was late, and repair returns the record to the other replica. So removal wins over records that repair has brought,
- * which look used although no client has used them, and two replicas cannot pass a key back and forth: a refusal needs a use
+ * which look used although no client has used them, and two replicas cannot pass a key back and forth: a rejection needs a use
  * within an eighth of the idle time, and the next removal comes a whole idle time later.
  *
  * Repair must not work against eviction. A repaired record of an absent key is refused when it was just removed here, and when
@@ -141,7 +141,7 @@ export class BucketBounds {
 
   /** Applies a newer policy, which still has bounds. */
   obey(policy: RetentionPolicy): void {
-    invariant(isBounded(policy), 'a policy without bounds has a keeper');
+    invariant(isBounded(policy), 'a policy without bounds has an enforcer');
     const { maxIdleMs } = policy;
     this.#maxIdleMs = maxIdleMs;
     this.#keeper.policy = { ...policy, maxIdleMs: maxIdleMs + Math.ceil(maxIdleMs / PERIODS_PER_LIFE) };

@@ -167,10 +167,10 @@ export function writeOf(
   return write;
 }
 
-/** Commands whose answer is the number of keys that existed. */
+/** Commands whose reply is the number of keys that existed. */
 const COUNTS_EXISTING = new Set(['del', 'unlink', 'quoin.delete']);
 
-/** The answer to one key's part of a command of kind `write`. */
+/** Returns the reply to one key's part of a command of kind `write`. */
 export function replyToWrite(definition: CommandDefinition, outcome: WriteOutcome): Reply {
   if (!outcome.ok)
     return outcome.reason === 'overtaken' ? overtaken(outcome.newerVersion) : failedWrite(outcome.reason);

@@ -2,7 +2,7 @@
  * Stores hints (`src/protocol/hints/types.ts`) in an engine of their own: the newest mutation for each node, bucket and key. Each
  * node has one slot of the engine, by its ordinal in the cluster map; within it, hints are ordered by the hash of bucket and key.
  *
- *   token   ordinal (14 bits), hash (32 bits), 00
+ *   hash    ordinal (14 bits), hash (32 bits), 00
  *   key     bucketId varint, key bytes
  *   value, version, expiry: the mutation's
  *

@@ -33,7 +33,7 @@ export class RecentKeys {
   }
 }
 
-/** The lowest two bits of a token are zero, and the bits above them are the key's hash. */
+/** The lowest two bits of a key hash are zero, and the bits above them are the 32-bit hash of the key. */
 function entryOf(token: number): number {
   return (token / 4) % ENTRIES;
 }

@@ -235,8 +235,8 @@ export class StoredBucket {
 
   /**
    * Merges a record that was already merged before the restart. Bounds do not apply: a checkpoint may have written back records
-   * that are newer than the journal's beginning, so that there seems to be no room for older ones that were replaced by them, and
-   * were acknowledged.
+   * that are newer than the journal's beginning, so that there seems to be no free space for older ones that were replaced by
+   * them, and were acknowledged.
    */
   replay(key: Buffer, value: Buffer, version: number, expiresAtMs: number, nowMs: number): MergeResult {
     return this.#mergeWithin(undefined, tokenOf(key), key, value, version, expiresAtMs, nowMs);

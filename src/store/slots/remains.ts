@@ -1,8 +1,8 @@
 /**
- * The salvaged records (*remains*) of a slot: what a replica can still read of it when no replica has the whole slot. The leader
- * fills the gaps in its own remains with those of all others (`replication/log/slot-remains.ts`).
+ * The salvaged records  of a slot: what a replica can still read of it when no replica has the whole slot. The leader
+ * fills the gaps in its own salvaged records with those of all others (`replication/log/slot-remains.ts`).
  *
- * Remains are sent in parts, because a slot can be of any size. Each part covers a range of key hashes in one bucket:
+ * Salvaged records are sent in parts, because a slot can be of any size. Each part covers a range of key hashes in one bucket:
  *
  *   part = flags u8 | age: from varint, to varint | bucketId varint | fromToken varint | records (`slot-records.ts`) | toToken
  *   varint

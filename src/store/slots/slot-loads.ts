@@ -58,7 +58,7 @@ export class SlotLoads {
     for (const argument of args) this.#counts[at + 2]! += argument.length;
   }
 
-  /** Resets the counters of a slot that other nodes answer for from now on. */
+  /** Resets the counters of a slot that other nodes serve from now on. */
   begin(slot: number, nowMs: number): void {
     this.#counts.fill(0, slot * STRIDE, (slot + 1) * STRIDE);
     this.#sinceMs[slot] = nowMs;

@@ -1,14 +1,14 @@
 /**
  * Tracks the state (`STANDING`) of each slot in a group's log, and whether this node's engines hold the slot for the group.
  *
- * An *adopt* entry imports a slot into the group, and a *freeze* entry starts its migration to another group. From the freeze on,
+ * An *import* entry adds a slot to the group, and a *freeze* entry starts its migration to another group. From the freeze on,
  * the group rejects commands on the slot, and keeps the content for the target group until a *forget* entry.
  *
  * Invariants:
  * - the log alone determines which slots the group owns;
  * - each migration takes effect once, even if its entry is repeated, and has no effect after a later migration;
  * - after another group has taken over the slot on this node (`slot-holders.ts`), the content does not belong to this group until
- *   the slot is adopted again.
+ *   the slot is imported again.
  */
 import { type ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import { mix32, SLOT_COUNT } from '../../base/slots.js';
@@ -38,7 +38,7 @@ export const STANDING = {
 
 export type Standing = (typeof STANDING)[keyof typeof STANDING];
 
-/** The standing that a held slot gets when a later owner takes it over on this node. */
+/** The state that a held slot gets when a later owner takes it over on this node. */
 const LATE: ReadonlyMap<Standing, Standing> = new Map([
   [STANDING.owned, STANDING.overtaken],
   [STANDING.frozen, STANDING.gone],
@@ -103,7 +103,7 @@ export class SlotTable implements SlotHolder {
     for (let slot = 0; slot < SLOT_COUNT; slot++) this.#holders.release(slot, this);
   }
 
-  /** Sets the standing. Claims the slot on this node if the standing says that the engines hold it. */
+  /** Sets the slot's state. Claims the slot on this node if the state says that the engines hold it. */
   #set(slot: number, standing: Standing): void {
     const late = LATE.get(standing);
     const isLate =
@@ -227,13 +227,13 @@ export class SlotTable implements SlotHolder {
     this.#changed();
   }
 
-  /** Returns whether an adopt entry for this migration would have an effect. */
+  /** Returns whether an import entry for this migration would have an effect. */
   mayAdopt({ slot, move }: SlotMove): boolean {
     const isArriving = this.#standings[slot]! >= STANDING.arriving;
     return move > this.#moves[slot]! && !this.slots.owns(slot) && !isArriving;
   }
 
-  /** Adopts slots for which `mayAdopt` is true. */
+  /** Imports slots for which `mayAdopt` is true. */
   adopt(slots: readonly SlotMove[]): void {
     for (const { slot, move } of slots) {
       this.#arrivals[slot] = move;

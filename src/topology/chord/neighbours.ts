@@ -1,6 +1,6 @@
 /**
  * Chooses the nodes to which a node of a ring keeps links: its successors, its predecessor and its fingers, according to the
- * Chord protocol (`src/protocol/chord`). Over these links nodes monitor each other and spread news.
+ * Chord protocol (`src/protocol/chord`). Over these links nodes monitor each other and gossip.
  *
  * A node is one member of this ring, at the position of its first virtual node. Replicas follow these positions
  * (`placement/ring.ts`), so nodes that share keys are neighbours.

@@ -85,7 +85,7 @@ export class MapReplica extends Replica<never> implements MapDecider {
     return this.#state.encode();
   }
 
-  /** The snapshot metadata (`head`) is the whole state, so there are no slots to fetch. */
+  /** The snapshot metadata is the whole state, so there are no slots to fetch. */
   override replaceState(head: Buffer): Fingerprints {
     this.#state.restore(head);
     this.#onMap(this.#state.map);

@@ -55,7 +55,7 @@ export class OwnEntry {
     if (known === undefined || isReachedAt(known, self)) return;
     this.#host.logger.warn(
       { before: addressesOf(known), now: addressesOf(self) },
-      'this node has other addresses than in the cluster map, which takes them over as soon as a majority of the nodes decides; clients and proxies that are configured with the old ones need the new ones',
+      'this node has other addresses than in the cluster map, which is updated as soon as a majority of the nodes decides; clients and proxies that are configured with the old ones need the new ones',
     );
     if (known.grpc === self.grpc) return;
     const answer = await new Promise<FrameHeader | undefined>((resolve) => {

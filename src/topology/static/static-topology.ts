@@ -147,7 +147,7 @@ export class StaticTopology implements Topology {
         `the new shards: ${difference ?? `there are ${present.length} now`}`,
         {
           remedy:
-            'Give the present ones as `GET /v1/cluster/shards` has them, and as many behind them; or the first half of them.',
+            'List the current shards as `GET /v1/cluster/shards` returns them, followed by as many new ones; or list only the first half.',
         },
       );
     const next = isHalf ? withHalf(known.current) : withShards(known.current, shards, 'the new shards');

@@ -36,11 +36,11 @@ test('a running cluster tells which of them it has otherwise', async () => {
   expect(await ignored(FILE.replace(', 10.0.0.2:9001', ''), users)).toEqual([]);
   expect(await ignored(FILE.replace('let me in', 'open'), users)).toEqual(['admin']);
   expect(await ignored(FILE.replace('+@all', '+@read'), users)).toEqual(['admin']);
-  // A user of an earlier version has what was usual then.
+  // A user created by an earlier version has that version's default rights.
   const usual = FILE.replace(", rules: '~* +@all'", '');
   const [earlier, ...others] = await configuredUsers(parseConfiguration(usual, 'quoin.yaml'));
   expect(await ignored(usual, [{ ...earlier!, channels: [] }, ...others])).toEqual([]);
-  // An operator adds them to a cluster without users, and believes that it is protected.
+  // An operator adds users to the file of a cluster that has none, and wrongly believes that it is protected.
   expect(await ignored(FILE, undefined)).toEqual(['admin', 'default']);
   expect(await ignored('{ node: { id: n1 } }', users)).toEqual([]);
 });

@@ -31,7 +31,7 @@ test('calls carry a user, who may do no more than its rights', async () => {
       status: status.UNAUTHENTICATED,
       code: 'NOT_AUTHENTICATED',
     });
-  // Refused before it has arrived: a message of this length would take the node's memory.
+  // The message is rejected before it has arrived, since one of this length would use up the node's memory.
   const long = { ...key, value: Buffer.alloc(20_000_000) };
   expect((await failureOf(call(kv, 'Insert', long))).status).toBe(status.UNAUTHENTICATED);
   await call(kv, 'Insert', insert, admin);

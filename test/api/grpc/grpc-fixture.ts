@@ -1,4 +1,4 @@
-/** The gRPC services before a fake node, and a stock client that knows them from the `.proto` files alone. */
+/** The gRPC services in front of a fake node, and a stock client built from the `.proto` files alone. */
 import { join } from 'node:path';
 import {
   type CallOptions,
@@ -33,7 +33,7 @@ const FILES = [
 
 const packages = loadPackageDefinition(loadSync(FILES, OPTIONS));
 
-/** `quoin.v1.KV` and the like. */
+/** Finds a service's client constructor by its full name, such as `quoin.v1.KV`. */
 function constructorOf(service: string, known: GrpcObject): ServiceClientConstructor {
   let found: GrpcObject[string] | undefined = known;
   for (const name of service.split('.')) found = Reflect.get(found, name);
@@ -59,7 +59,7 @@ export function clientOf(
   });
 }
 
-/** One call with one answer; rejects with the library's error. */
+/** Makes a unary call; rejects with the library's error. */
 export function call<Reply = Readonly<Record<string, unknown>>>(
   client: StockClient,
   method: string,
@@ -103,7 +103,7 @@ export interface GrpcServer {
   close(): Promise<void>;
 }
 
-/** `node`: looked up for each call. */
+/** `node` is called again for each request. */
 export async function startGrpcServer(
   node: () => FakeNode | undefined,
   limits: {

@@ -1,4 +1,4 @@
-/** What a node answers for the dashboard and `quoin top`. */
+/** The HTTP responses that the dashboard and `quoin top` use. */
 import { expect, test } from 'vitest';
 import type { Overview } from '../../../src/api/status/overview.js';
 import type { Rates } from '../../../src/api/status/rate-series.js';

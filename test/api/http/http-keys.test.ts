@@ -295,7 +295,7 @@ describe('a key that another node leads', () => {
       const answer = await call(method, target, { redirect: 'manual' });
       return [answer.status, answer.headers.get('location')];
     };
-    // The leader answers in any case, so no client goes in circles.
+    // The leader never redirects, so a client cannot get into a redirect loop.
     expect(await redirected('PUT', path)).toEqual([
       307,
       'http://n2.example:8001/v1/kv/default/greeting?ttl=1h',

@@ -1,4 +1,4 @@
-/** Targets of requests, caching of answers, and `Expect: 100-continue`. */
+/** Request targets, response caching, and `Expect: 100-continue`. */
 import { connect } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { ROUTES } from '../../../src/api/http/routes/index.js';

@@ -1,4 +1,4 @@
-/** Locks over HTTP, and writes under their tokens. */
+/** Locks over HTTP, and writes guarded by fencing tokens. */
 import { beforeEach, expect, test } from 'vitest';
 import { call, expectProblem, node, openServerForEachTest } from './http-fixture.js';
 

@@ -1,4 +1,4 @@
-/** What `/metrics` tells of the clients of each server. */
+/** The client metrics that `/metrics` reports for each server. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { METRICS } from '../../../src/api/http/metrics/index.js';
 import { type RunningRespServer, startRespServer } from '../../../src/api/resp/server.js';

@@ -1,4 +1,7 @@
-/** Collections through a connection, beside a real Redis 7 (Debian: redis-server): what the comparison of state machines does not see. */
+/**
+ * Compares collection commands over a connection with a real Redis 7 (Debian: redis-server). Covers what the comparison of state
+ * machines cannot see.
+ */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import {

@@ -108,7 +108,7 @@ describe('backpressure', () => {
   it('stops reading at the limit of unanswered requests and goes on when they are answered', async () => {
     const { node, connect } = await openServer();
     const client = await connect();
-    // Once the size of its answers is known a connection may have many requests in flight.
+    // Once the size of its replies is known, a connection may have many requests in flight.
     for (let i = 0; i < 20; i++) await client.command('SET', 'n', '0');
     node.holding = true;
     const count = LIMITS.maxConnectionInflight + 500;
@@ -145,7 +145,7 @@ describe('backpressure', () => {
     const client = await connect();
     const size = 4 * 1024 * 1024;
     await client.command('SET', 'big', Buffer.alloc(size, 'x'));
-    // Small answers first: they allow many requests in flight.
+    // Small replies come first, since they allow many requests in flight.
     for (let i = 0; i < 20; i++) await client.command('STRLEN', 'big');
     node.holding = true;
     const count = 200;

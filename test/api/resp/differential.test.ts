@@ -50,7 +50,7 @@ afterAll(() => {
   redis.kill('SIGKILL');
 });
 
-/** `since` of all commands and subcommands in a reply to COMMAND DOCS: names and documents by turns. */
+/** Collects `since` of all commands and subcommands from a reply to COMMAND DOCS, in which names and documents alternate. */
 function versionsIn(documents: unknown, found = new Map<string, unknown>()): ReadonlyMap<string, unknown> {
   const list = documents as readonly unknown[];
   for (let at = 0; at < list.length; at += 2) {

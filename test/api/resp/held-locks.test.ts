@@ -1,4 +1,4 @@
-/** `QUOIN.HOLD`: locks are given back when the process behind a connection has ended, and only then. */
+/** `QUOIN.HOLD`: locks are released when the process behind a connection has exited, and only then. */
 import { connect, type Socket } from 'node:net';
 import { beforeEach, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
@@ -25,7 +25,7 @@ beforeEach(async () => {
 
 interface Connection {
   readonly socket: Socket;
-  /** Sends QUOIN.HOLD with this last word, or with the connection's own address; resolves with the answer. */
+  /** Sends QUOIN.HOLD with this last argument, or with the connection's own address; resolves with the reply. */
   readonly ask: (last: string) => Promise<string>;
 }
 

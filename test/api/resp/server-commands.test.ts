@@ -1,4 +1,4 @@
-/** What tools for Redis ask of a server: MONITOR, INFO, redirected tracking, and rules that name Redis's commands. */
+/** Server features that Redis tools use: MONITOR, INFO, redirected tracking, and rules that name Redis's commands. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { hashOf } from '../../../src/store/scripts/sources.js';

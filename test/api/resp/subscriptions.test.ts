@@ -70,7 +70,7 @@ async function answerTo(client: RespSocket, request: string, marker: string): Pr
   return (await client.bytes(length)).toString('latin1');
 }
 
-/** What a client is told that subscribes after another has asked for events. */
+/** Returns the messages that a client receives if it subscribes after another client has enabled keyspace events. */
 async function eventsAt(address: string): Promise<unknown[]> {
   const [client, listening] = [await RespSocket.connect(address), await RespSocket.connect(address)];
   try {

@@ -81,7 +81,7 @@ describe('beside a real Redis', () => {
 const forget = (...keys: string[]): Decoded => ({ push: ['invalidate', keys] });
 const FORGET_ALL: Decoded = { push: ['invalidate', null] };
 
-/** A client that keeps what it reads, and another one that writes. */
+/** Opens a client that caches what it reads, and another one that writes. */
 async function openPair(server: TestServer, ...options: string[]): Promise<[RespSocket, RespSocket]> {
   const [client, writer] = [await server.connect(), await server.connect()];
   await client.command('HELLO', '3');
@@ -111,7 +111,7 @@ describe('a client that keeps keys', () => {
     await until(() => server.node.held.length === 1, 'the read');
     server.node.holding = false;
     await writer.command('SET', 'a', 'new');
-    // The server has told of it once another client is served that came later.
+    // The server has sent the invalidation by the time it serves a later request of another client.
     await waitFor('the change', PATIENCE_MS, async () => {
       const info = textOf(await writer.command('INFO', 'stats'));
       return info.includes('tracking_total_keys:0') || undefined;

@@ -4,14 +4,14 @@ import { FakeNode } from '../../support/fake-node.js';
 import { encodeCommand, type RespSocket, textOf } from '../../support/resp-socket.js';
 import { openServer, type TestServer, until } from './test-server.js';
 
-/** A server whose node holds its answers back, and a client in the eventual bucket `votes`. */
+/** Opens a server whose node holds back its replies, and a client in the eventual bucket `votes`. */
 async function openEventual(): Promise<TestServer & { client: RespSocket }> {
   const node = new FakeNode();
   node.store.create({ name: 'votes', replication: 'quorum', engine: 'memory', ttlMs: 0 });
   const server = await openServer({}, node);
   const client = await server.connect();
   await client.command('SELECT', 'votes');
-  // Once the size of its answers is known a connection may have many requests in flight.
+  // Once the size of its replies is known, a connection may have many requests in flight.
   for (let i = 0; i < 12; i++) await client.command('GET', 'none');
   node.holding = true;
   return { ...server, client };
@@ -33,7 +33,7 @@ function answer(node: FakeNode, name: string): void {
   node.held.push(...others);
 }
 
-/** Waits until the server has carried out all it has read: it then serves another client. */
+/** Waits until the server has processed all input so far, which is the case once it serves another client. */
 async function settle(server: TestServer): Promise<void> {
   const other = await server.connect();
   for (let i = 0; i < 3; i++) await other.command('PING');

@@ -1,4 +1,4 @@
-/** Figures as people read them. */
+/** Human-readable formatting of numbers. */
 import { expect, test } from 'vitest';
 import { formatAge, formatBytes, formatCount, formatMs } from '../../../src/api/status/figures.js';
 

@@ -8,7 +8,7 @@ function entry(version: number, expiresAt?: Date): Entry {
   return { value: Buffer.from(`value ${version}`), version, expiresAt };
 }
 
-/** Reads that were begun together, and are answered in this order. Returns what the cache has afterwards. */
+/** Starts concurrent reads that get these responses in this order. Returns the version that is cached afterwards. */
 async function versionAfter(...answers: readonly (Entry | undefined)[]): Promise<number | undefined> {
   const cache = new NearCache(10_000);
   cache.take(UP_TO_DATE, performance.now());

@@ -1,6 +1,6 @@
 /**
- * A bucket of a cluster to which all messages take time, in the virtual time of `vi.useFakeTimers`. It tells of changes late, not at all for a while, or
- * not any more; writes can fail, and happen long after the client has given them up.
+ * A bucket of a cluster in which every message is delayed, in the virtual time of `vi.useFakeTimers`. Change notifications can be
+ * late, suspended or lost. Writes can fail, or take effect long after the client has given up on them.
  */
 import { QuoinError } from '../../../src/base/errors.js';
 import { type Bytes, type Entry, toBuffer, type WriteOptions } from '../../../src/client/bucket/bucket.js';
@@ -13,7 +13,7 @@ import type {
 import type { ChangedKeys } from '../../../src/client/near-cache/changed-keys.js';
 import { SYSTEM_CLOCK } from '../../../src/client/timers.js';
 
-/** What a write has done to a key; undefined: removed it. */
+/** One write of a key; an undefined value is a deletion. */
 interface Written {
   readonly key: string;
   readonly version: number;
@@ -34,9 +34,9 @@ export class SlowCluster implements BucketTransport {
   /** All writes in their order. Versions count from 1. */
   readonly log: Written[] = [];
   reads = 0;
-  /** Until then nobody is told of changes. */
+  /** No change notifications are sent until this time. */
   cutUntilMs = 0;
-  /** Earlier changes are not known any more. */
+  /** Changes before this position are no longer available. */
   lostBefore = 0;
   readonly #random: () => number;
   readonly #observers = new WeakMap<AbortSignal, (version: number) => void>();
@@ -45,7 +45,7 @@ export class SlowCluster implements BucketTransport {
     this.#random = random;
   }
 
-  /** Mostly short. */
+  /** Waits for a random network delay, which is usually short. */
   #travel(): Promise<void> {
     return sleep(this.#random() < 0.1 ? this.#random() * 400 : this.#random() * 20);
   }
@@ -106,7 +106,7 @@ export class SlowCluster implements BucketTransport {
     if (from < this.lostBefore) return { keys: [], position: '', isComplete: false, isReset: true };
     const untilMs = performance.now() + waitMs;
     while (this.log.length === from && performance.now() < untilMs) await sleep(5);
-    // A node may know a part of what others have acknowledged.
+    // A node may know only some of the writes that other nodes have acknowledged.
     const isComplete = this.#random() < 0.8;
     const to = isComplete ? this.log.length : from + Math.floor(this.#random() * (this.log.length - from));
     const keys = this.log.slice(from, to).map(({ key, version }) => ({ key: Buffer.from(key), version }));

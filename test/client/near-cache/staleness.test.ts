@@ -1,4 +1,4 @@
-/** What a reader with a near cache can see, while requests and news of changes take any time, get lost, and come in any order. */
+/** What a reader with a near cache can see while requests and change notifications are delayed, lost and reordered. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
 import type { Bucket } from '../../../src/client/bucket/bucket.js';
@@ -19,7 +19,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** Reads, and compares with what had to be seen. */
+/** Reads keys and checks each result against the oldest version allowed. */
 class Reader {
   readonly failures: string[] = [];
   reads = 0;
@@ -43,13 +43,13 @@ class Reader {
     const least = Math.max(0, ...due.map(({ version }) => version));
     const entry = await this.#bucket.getEntry(key);
     this.reads++;
-    // Of an absent key it is unknown which deletion was seen: the last one speaks for the reader.
+    // For an absent key it is unknown which deletion the reader saw, so assume the latest, in the reader's favour.
     const removed = this.#cluster.log.findLast(
       (written) => written.key === key && written.value === undefined,
     );
     const seen = entry?.version ?? removed?.version ?? 0;
     if (seen < least) this.failures.push(`${key} at ${startedAtMs}: saw ${seen}, after ${least}`);
-    // Never back to an older one.
+    // Later reads must not return an older version.
     this.#due.push({ key, version: entry?.version ?? 0, fromMs: performance.now() });
   }
 }

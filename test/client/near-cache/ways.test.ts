@@ -1,4 +1,4 @@
-/** What a near cache promises, whichever way leads to the nodes. */
+/** The guarantees of a near cache, over every transport. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import type { Bucket } from '../../../src/client/bucket/bucket.js';
@@ -34,7 +34,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
       .flatMap(({ requests }) => requests)
       .filter(({ definition, args }) => !definition.isWrite && args[0]?.toString() === key).length;
 
-  /** Reads until the answer comes from memory. */
+  /** Reads until the response comes from the cache. */
   const untilKept = async (): Promise<void> => {
     await waitFor('an answer from memory', PATIENCE_MS, async () => {
       const before = asked();

@@ -286,7 +286,7 @@ describe('sessions', () => {
     pair.run(5000);
     const moved = pair.node('n1').core.statistics().bytesMoved - before;
     expect(moved).toBeGreaterThan(200_000);
-    // One message may overdraw what is allowed.
+    // One message may exceed the rate limit.
     expect(moved).toBeLessThan(5 * 50_000 + LIMITS.maxFrameBytes);
     pair.run(30_000);
     expect(pair.node('n1').contents.digests()).toEqual(pair.node('n2').contents.digests());
@@ -384,7 +384,7 @@ describe('purging dead records', () => {
     const orders = pair.delivered.filter(({ message }) => message.kind === 'purge');
     expect(orders.length).toBe(2);
     expect(pair.node('n1').contents.read(B, dead)).toBeUndefined();
-    // It was told in a comparison meanwhile, or will be.
+    // n2 has learned of the purge in a comparison meanwhile, or will.
     pair.before = () => undefined;
     pair.run(3000);
     expect(new Set(pair.fingerprints()).size).toBe(1);

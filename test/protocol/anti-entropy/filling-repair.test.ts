@@ -1,4 +1,4 @@
-/** Anti-entropy of nodes that have lost their disks: what they compare, and when that is over. */
+/** Anti-entropy of nodes that have lost their disks: what they compare, and when they are done. */
 import { describe, expect, it } from 'vitest';
 import { Filling } from '../../../src/protocol/anti-entropy/filling.js';
 import type { RepairedBucket } from '../../../src/protocol/anti-entropy/repair-groups.js';

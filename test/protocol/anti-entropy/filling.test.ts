@@ -239,7 +239,7 @@ describe('the rule', () => {
       fc.property(cases, ({ n, w, order, ackers, losses, away }) => {
         const bench = new Bench([bucket(n, w)]);
         for (const peer of away) bench.unreachable.add(peer);
-        // This node was one of the w; fewer than w are lost, this one among them.
+        // This node was one of the w that acknowledged; fewer than w lose their data, including this one.
         const holders = new Set(ackers.slice(0, w - 1));
         const lost = new Set(losses.slice(0, w - 2));
         let has = false;
@@ -249,7 +249,7 @@ describe('the rule', () => {
           if (holders.has(peer) && !lost.has(peer)) has = true;
         }
         expect(bench.isFilling || has).toBe(true);
-        // With all replicas there it comes to an end.
+        // With all replicas reachable, filling ends.
         bench.unreachable.clear();
         for (const peer of [...order, ...order]) bench.compare(peer, { filling: lost.has(peer) });
         expect(bench.isFilling).toBe(false);

@@ -1,6 +1,6 @@
 /**
- * A replica's records in their plainest form: a Map for each slot. For tests of anti-entropy. Unlike the store of a real node it
- * refuses nothing on plain merges, so that what keeps old values away is the protocol alone.
+ * A minimal replica store for anti-entropy tests: a Map for each slot. Unlike a real node's store it never rejects a plain merge,
+ * so only the protocol keeps old values out.
  */
 import { slotOfToken, tokenOf } from '../../../src/base/slots.js';
 import { recordChecksum, recordDigest } from '../../../src/engine/checksum.js';
@@ -23,13 +23,13 @@ export interface ModelRecord extends Mutation {
 
 interface ModelSlot {
   readonly records: Map<string, ModelRecord>;
-  /** In token order; undefined after a change. */
+  /** Sorted by key hash; undefined after a change. */
   sorted: readonly ModelRecord[] | undefined;
   digest: number;
   purgedThroughMs: number;
 }
 
-/** When a record may be purged: it is dead and has been for long enough. */
+/** Returns whether a record has been dead for long enough to be purged. */
 function isOldDead(record: ModelRecord, throughMs: number): boolean {
   return record.expiresAtMs !== 0 && Math.max(versionMs(record.version), record.expiresAtMs) <= throughMs;
 }
@@ -101,7 +101,7 @@ export class ModelContents implements ReplicaContents {
     return this.#slot(bucketId, slotOfToken(tokenOf(key))).records.get(key.toString('latin1'));
   }
 
-  /** Stores without a question. */
+  /** Stores the record unconditionally. */
   put(bucketId: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
     const token = tokenOf(key);
     const slot = this.#slot(bucketId, slotOfToken(token));
@@ -145,7 +145,7 @@ export class ModelContents implements ReplicaContents {
     return 'applied';
   }
 
-  /** How a mutation that was kept as a hint is taken. */
+  /** Merges a mutation that was kept as a hint. */
   mergeHint(bucketId: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): MergeResult {
     return this.merge(bucketId, key, value, version, expiresAtMs);
   }

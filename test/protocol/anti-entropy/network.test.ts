@@ -26,7 +26,7 @@ describe('replicas after faults', () => {
       }
       for (const name of ['purged', 'mended', 'replayed', 'expired'] as const) total[name] += found[name];
     }
-    // All parts have had something to do.
+    // Checks that every mechanism was exercised.
     for (const count of Object.values(total)) expect(count).toBeGreaterThan(SEEDS);
   });
 
@@ -35,7 +35,7 @@ describe('replicas after faults', () => {
   });
 });
 
-/** A method as it stands before it is replaced. */
+/** Returns a method's original implementation, before it is mocked. */
 function methodOf<Name extends 'scanRange' | 'scanVersions' | 'mergeRepaired' | 'purge'>(
   name: Name,
 ): ModelContents[Name] {

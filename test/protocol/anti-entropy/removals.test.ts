@@ -22,7 +22,7 @@ const TICK_MS = 20;
 const MAX_IDLE_MS = 400;
 const TIMEOUT_MS = 100;
 const SEEDS = 12;
-/** Two keys in each of a few slots: bounds of one are told from those of the other. */
+/** Two keys in each of a few slots, to check that one key's bounds are distinguished from the other's. */
 const KEYS = Array.from({ length: 8 }, (_, i) => `{${i >> 1}}${i}`);
 
 interface Replica {
@@ -266,7 +266,7 @@ describe('a bucket that removes records by itself', () => {
         await live(world, new SeededRandom(`steps ${seed}`), 400);
         found += world.found;
         world.heal();
-        // What is left of it goes everywhere.
+        // The remaining records are removed on all replicas.
         world.pass(5000);
         expect(new Set(world.contents())).toEqual(new Set([KEYS.map(() => 0).join(' ')]));
       }

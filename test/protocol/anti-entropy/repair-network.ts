@@ -37,7 +37,7 @@ const NODES: readonly NodeId[] = ['n1', 'n2', 'n3', 'n4'];
 const REPLICAS = 3;
 const W = 2;
 
-/** What two replicas say to each other besides anti-entropy. */
+/** Messages between replicas other than anti-entropy. */
 type Message =
   | { readonly kind: 'mutate'; readonly id: number; readonly hint: boolean; readonly batch: MutationBatch }
   | { readonly kind: 'mutated'; readonly id: number; readonly hint: boolean }
@@ -56,7 +56,7 @@ interface Node {
   readonly id: NodeId;
   readonly skewMs: number;
   up: boolean;
-  /** Grows with every crash, so that what belongs to an earlier life is not carried out. */
+  /** Incremented at every crash, so that events of an earlier process are dropped. */
   life: number;
   contents: ModelContents;
   /** What a crash leaves: a checkpoint and the synced journal behind it. */
@@ -224,7 +224,7 @@ export class RepairNetwork {
     return this.#cut.has(`${from}>${to}`);
   }
 
-  /** What links tell: both ways open and both up. */
+  /** Reports a peer as reachable if the links are open both ways and both nodes are up. */
   #tellReachable(node: Node, peer: NodeId): void {
     const other = this.#nodes.get(peer);
     const reachable =
@@ -233,7 +233,7 @@ export class RepairNetwork {
     node.handoff.setReachable(peer, reachable);
   }
 
-  /** Links notice with a delay. */
+  /** Nodes detect link changes after a delay. */
   #linksChanged(): void {
     for (const node of this.#nodes.values())
       for (const peer of NODES) {
@@ -439,7 +439,7 @@ export class RepairNetwork {
     }
   }
 
-  /** Faults and writes, then writes alone come to an end. */
+  /** Runs random faults and writes for the chaos period. */
   chaos(): void {
     // Sometimes keys rest for long enough to be purged in between.
     const pauseMs = 15 + this.#random() * 250;
@@ -450,7 +450,7 @@ export class RepairNetwork {
     this.run(this.#chaosMs);
   }
 
-  /** Everything works again. */
+  /** Ends all faults and restarts crashed nodes. */
   heal(): void {
     this.#faulty = false;
     this.#cut.clear();
@@ -493,7 +493,7 @@ export class RepairNetwork {
     }
   }
 
-  /** After the grace nothing dead is left. */
+  /** Checks that no dead record is left after the grace period. */
   purgeAll(): void {
     this.run(1500 + GRACE_MS + 2 * MAX_DRIFT_MS + ANSWER_TIMEOUT_MS + 1000 + 10 * INTERVAL_MS);
     for (const { id, contents } of this.#nodes.values()) {
@@ -503,7 +503,7 @@ export class RepairNetwork {
     }
   }
 
-  /** Hints left after everything has healed. */
+  /** Returns the purge, repair and hint counters, summed over all nodes. */
   statistics(): { purged: number; mended: number; replayed: number; expired: number } {
     const total = { purged: 0, mended: 0, replayed: 0, expired: 0 };
     for (const { core, handoff } of this.#nodes.values()) {

@@ -27,7 +27,7 @@ export interface PairOptions {
   readonly nodes?: number;
   readonly slots?: readonly number[];
   readonly options?: Partial<AntiEntropyOptions>;
-  /** What all begin with. */
+  /** The initial contents of all replicas. */
   readonly initial?: ModelContents;
   /** These have lost their disks. */
   readonly filling?: ReadonlyMap<NodeId, Filling>;

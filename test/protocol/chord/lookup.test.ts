@@ -21,7 +21,7 @@ test('a search turns to the next member when the responsible one is dead', () =>
   lookup.answered(at10, { predecessor: at40, successors: [at20, at30], closer: [] });
   lookup.failed(at20);
   expect(lookup.step()).toEqual({ ask: at30 });
-  // It has not noticed yet.
+  // The member at 30 has not noticed the failure yet.
   lookup.answered(at30, { predecessor: at20, successors: [at40], closer: [] });
   expect(lookup.step()).toMatchObject({ found: { owner: at30 } });
 });

@@ -15,7 +15,7 @@ import { seededRandom } from '../../support/seeded-random.js';
 const WALL_MS = 1_780_000_000_000;
 const NODES = ['n1', 'n2', 'n3'];
 const MAX_AGE_MS = 60_000;
-/** A bucket that is no more. */
+/** The id of a dropped bucket. */
 const DROPPED = 13;
 
 interface Hint {
@@ -147,7 +147,7 @@ describe('hinted handoff', () => {
     open();
   });
 
-  /** One tick later: what is handed over, and what is lacking. */
+  /** Advances by one tick, and returns the replayed hints and the nodes reported as lacking data. */
   function tick(forMs = 20): {
     replays: { id: number; target: string; texts: string[] }[];
     lacking: string[];
@@ -273,7 +273,7 @@ describe('hinted handoff', () => {
         handoff.replayed('n2', id, []);
       }
     expect(replayed).toBeGreaterThan(800_000);
-    // One batch may overdraw what is allowed.
+    // One batch may exceed the rate limit.
     expect(replayed).toBeLessThan(5 * 200_000 + 200_000);
   });
 

@@ -23,7 +23,7 @@ const TICK_MS = 10;
 export interface CoreNetworkOptions {
   readonly seed?: number;
   readonly members?: number;
-  /** At first they are not members. */
+  /** Nodes that are not members at first. */
   readonly spares?: number;
   readonly lossRate?: number;
   readonly repeatRate?: number;
@@ -83,7 +83,7 @@ export class CoreNetwork {
   bytes = 0;
   snapshots = 0;
   lossRate: number;
-  /** False: the message is lost. */
+  /** Return false to drop the message. */
   filter: (from: NodeId, to: NodeId, message: MenciusMessage) => boolean = () => true;
   /** What each index holds, as the first member has applied it. */
   readonly log: string[] = [''];
@@ -215,7 +215,7 @@ export class CoreNetwork {
     return !isStateMissing && durableApplied.index >= this.at(id).log.firstIndex() - 1;
   }
 
-  /** Does the member know all that it has promised? */
+  /** Returns whether the member still knows all its promises. */
   isWhole(id: NodeId): boolean {
     return decodeState(this.at(id).log.hardState).forgotten === undefined;
   }
@@ -229,7 +229,7 @@ export class CoreNetwork {
     if (node.applied.index > keeps) node.log.compact(node.applied.index - keeps);
   }
 
-  /** False: the member does not accept it now. */
+  /** Returns false if the member does not accept the proposal now. */
   propose(id: NodeId, text: string, done: Proposal['done'] = () => {}): boolean {
     const node = this.at(id);
     if (!node.up) return false;
@@ -239,7 +239,7 @@ export class CoreNetwork {
     return outcome.accepted;
   }
 
-  /** `done` hears up to which index the read sees the log; -1: it was refused. */
+  /** Calls `done` with the read index, or with -1 if the read was rejected. */
   read(id: NodeId, done: (index: number) => void): void {
     const node = this.at(id);
     const number = node.nextRead++;
@@ -266,7 +266,7 @@ export class CoreNetwork {
     this.until('time passed', () => this.nowMs >= untilMs, ms + 1000);
   }
 
-  /** The text is applied everywhere, once. */
+  /** Retries the proposal until it is applied once. */
   write(id: NodeId, text: string): void {
     let isDone = false;
     const attempt = (): void => {
@@ -280,7 +280,7 @@ export class CoreNetwork {
     this.until(`${text} is written at ${id}`, () => isDone);
   }
 
-  /** All running members have applied the same, to the end. */
+  /** Waits until all running members have applied the same complete log. */
   agree(): void {
     this.until('all have applied the same', () => {
       const members = this.running.filter(({ id }) => this.wanted.includes(id));
@@ -355,7 +355,7 @@ export class CoreNetwork {
     });
   }
 
-  /** The group goes on without the member: what it has of it is removed. */
+  /** Removes the state of a member that has left the group. */
   retire(id: NodeId): void {
     const node = this.at(id);
     if (node.up) this.crash(id);
@@ -365,7 +365,7 @@ export class CoreNetwork {
     this.start(id);
   }
 
-  /** One turn of a member. */
+  /** Schedules one event loop iteration of a member. */
   flush(node: CoreNode): void {
     if (node.isFlushing || !node.up) return;
     node.isFlushing = true;
@@ -461,7 +461,7 @@ export class CoreNetwork {
       if (!node.up) return;
       const plan = node.core.planRestore(index);
       if (plan === 'ignore') return;
-      // The state is durable before the log is taken on from there.
+      // The state is durable before the log continues from it.
       node.formerApplied = node.durableApplied;
       node.durableApplied = { index, configuration, snapshotIndex: index };
       node.applied = node.durableApplied;

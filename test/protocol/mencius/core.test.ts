@@ -23,7 +23,7 @@ describe('a log with Mencius', () => {
     const begunAtMs = network.nowMs;
     network.write('n1', 'first without it');
     expect(network.nowMs - begunAtMs).toBeLessThan(2 * ELECTION_TIMEOUT_MS);
-    // Its turns have been revoked in advance.
+    // Its instances have been revoked in advance.
     for (let i = 0; i < 10; i++) {
       const beforeMs = network.nowMs;
       network.write('n2', `later ${i}`);
@@ -52,7 +52,7 @@ describe('a log with Mencius', () => {
   it.each([4, 5, 9])('takes entries at a member that has restarted %i times in an idle group', (restarts) => {
     const network = new CoreNetwork();
     network.write('n1', 'before');
-    // Each start reserves further turns, until the next free one is too far ahead of the log to be used.
+    // Each start reserves further instances, until the next free one is too far ahead of the log to be used.
     for (let i = 0; i < restarts; i++) {
       network.crash('n1');
       network.start('n1');

@@ -1,6 +1,6 @@
 /**
- * Members that decide instances over a simulated network: messages take their time, are lost, repeated and overtaken, links are cut one
- * way, members lose what they had not synced. One seed, one course of events. It counts messages.
+ * Members that decide instances over a simulated network: messages are delayed, lost, duplicated and reordered, links are cut one
+ * way, and members lose unsynced state. A seed determines the run. Messages are counted.
  */
 import type { NodeId } from '../../../src/protocol/log-core.js';
 import { Instances } from '../../../src/protocol/mencius/instances.js';
@@ -39,9 +39,9 @@ export class InstanceNetwork {
   nowMs = 0;
   messages = 0;
   lossRate: number;
-  /** Members whose value had to give way, and where. */
+  /** The members whose proposed value was displaced, with the instance. */
   readonly displaced: string[] = [];
-  /** False: the message is lost. */
+  /** Return false to drop the message. */
   filter: (from: NodeId, to: NodeId, message: InstanceMessage) => boolean = () => true;
   readonly #options: InstanceNetworkOptions;
   readonly #nodes = new Map<NodeId, MemberNode>();
@@ -66,7 +66,7 @@ export class InstanceNetwork {
     return this.#nodes.get(id)!.instances;
   }
 
-  /** Begins a life of a member with what it had made durable. */
+  /** Starts a member from its durable state. */
   start(id: NodeId): void {
     const node = this.#nodes.get(id)!;
     const { contents, ranges, highestBallot } = node.durable;
@@ -96,7 +96,7 @@ export class InstanceNetwork {
     this.later(TICK_MS * this.#random(), tick);
   }
 
-  /** The member is gone, with all that it had not synced. */
+  /** Crashes the member, which loses its unsynced state. */
   crash(id: NodeId): void {
     this.#nodes.get(id)!.life++;
   }
@@ -119,7 +119,7 @@ export class InstanceNetwork {
     this.#events.push({ atMs: this.nowMs + delayMs, order: this.#order++, run });
   }
 
-  /** The value as text; '': a no-op. Undefined: not decided here. */
+  /** Returns the value as text, '' for a no-op, or undefined if this member has not decided it. */
   valueAt(id: NodeId, index: number): string | undefined {
     const status = this.at(id).status(index);
     return status.kind === 'decided' ? status.payload!.toString() : undefined;
@@ -198,7 +198,7 @@ export class InstanceNetwork {
       });
   }
 
-  /** No member ever knows another value than the first known one. */
+  /** Checks that no member decides a value other than the first one decided. */
   #check(id: NodeId, { turns }: InstanceMessage): void {
     for (let index = turns.from; index <= turns.through; index += turns.step) {
       const value = this.valueAt(id, index);

@@ -32,7 +32,7 @@ describe('instances of which each has an owner', () => {
 
   it('have accepted nothing when they are seen for the first time, which is less than the ballot of their owner', () => {
     const network = new InstanceNetwork();
-    // Of the others n2 alone hears of it, and n1 is gone.
+    // Only n2 receives the proposal, and then n1 crashes.
     network.filter = (from, to) => from !== 'n1' || to === 'n2';
     network.propose('n1', 1, 'survives');
     network.pass(5);
@@ -109,7 +109,7 @@ describe('instances of which each has an owner', () => {
     network.at('n2').done(6);
     expect(network.at('n1').min()).toBe(1);
     network.at('n3').done(3);
-    // What members have done with rides on whatever they say.
+    // Members piggyback their done index on every message.
     for (const [rank, id] of network.ids.entries()) network.propose(id, 10 + rank, 'news');
     for (let index = 10; index <= 12; index++) network.decide(index);
     for (const id of network.ids) {

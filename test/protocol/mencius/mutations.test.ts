@@ -7,10 +7,10 @@ import { Instances } from '../../../src/protocol/mencius/instances.js';
 import { runSwarm, type SwarmOptions } from './swarm.js';
 
 const MAX_SEEDS = 60;
-/** That something takes too long proves no broken promise. */
+/** A timeout does not prove a safety violation. */
 const LIVENESS = /^it did not come to pass/;
 
-/** The first seed that finds what is wrong, and what it finds. */
+/** Returns the violation found by the first seed that finds one. */
 function violation(faults: Pick<SwarmOptions, 'damages' | 'losesStates'>): string {
   for (let seed = 1; seed <= MAX_SEEDS; seed++)
     try {

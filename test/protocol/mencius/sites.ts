@@ -8,7 +8,7 @@ import { seededRandom } from '../../support/seeded-random.js';
 import { MemoryLog } from '../raft/memory-log.js';
 
 export const SITES: readonly NodeId[] = ['a', 'b', 'c'];
-/** Of round trips. */
+/** Round-trip times between the sites. */
 const DISTANCES_MS: Readonly<Record<string, number>> = { ab: 50, ac: 80, bc: 120 };
 const SYNC_MS = 0.2;
 const TICK_MS = 10;
@@ -95,7 +95,7 @@ export class Sites {
     this.#until(() => core.status().role === 'leader' && core.status().commitIndex > 0);
   }
 
-  /** Mean time of a write, by site. `leader`: who takes the writes of all; undefined: each site those of its own client. */
+  /** Returns the mean write latency by site. `leader` takes all writes; if it is undefined, each site takes those of its own client. */
   writeMs(leader: NodeId | undefined, durationMs: number): readonly number[] {
     const untilMs = this.nowMs + durationMs;
     const times = SITES.map((): number[] => []);
@@ -123,7 +123,7 @@ export class Sites {
     });
   }
 
-  /** One turn of a site's event loop. */
+  /** One iteration of a site's event loop. */
   #work(site: Site): void {
     if (site.isBusy) return;
     site.isBusy = true;

@@ -1,4 +1,4 @@
-/** One random course of events for a group with Mencius, and what must hold at its end. */
+/** One random run of a Mencius group, and the checks at its end. */
 import { CoreNetwork } from './core-network.js';
 
 export interface SwarmOptions {
@@ -54,7 +54,7 @@ export function runSwarm({
     if (draw < 0.05) {
       const id = pick();
       if (network.at(id).up) network.crash(id);
-      // What two have lost may be lost for good.
+      // Data that two members lose may be unrecoverable.
       if (damages && ids.every((other) => other === id || network.isWhole(other))) {
         if (random() < 0.3) network.fallBack(id);
         else network.damage(id);

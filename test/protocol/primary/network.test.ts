@@ -51,7 +51,7 @@ it('lets a group of five go on without two members, and with all that was acknow
   expect(network.primary()!.log.lastIndex()).toBeGreaterThanOrEqual(index);
 });
 
-/** Of two members, where people name the primary. */
+/** A core in a group of two, whose primary an operator appoints. */
 function named(id: string, options: Partial<LogCoreOptions> = {}): PrimaryCore {
   const log = new MemoryLog();
   return new PrimaryCore({

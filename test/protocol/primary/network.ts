@@ -225,7 +225,7 @@ export class PrimaryNetwork {
     if (this.#random() < 0.05) node.durableState = node.state;
   }
 
-  /** Answers clients who have waited for one replica. */
+  /** Replies to clients that have waited for one replica. */
   #tell(node: Node): void {
     const { role } = node.core.status();
     for (const [id, { index }] of node.reads) {
@@ -254,7 +254,7 @@ export class PrimaryNetwork {
     }
   }
 
-  /** One primary for each epoch, which has all that clients were told before. */
+  /** Checks that each epoch has one primary, which holds everything that clients have seen before. */
   #checkPrimary(node: Node): void {
     const { role, term } = node.core.status();
     if (role !== 'leader') return;
@@ -290,7 +290,7 @@ export class PrimaryNetwork {
       const arrive = (): void => {
         const waitMs = receiver.pausedUntilMs - this.nowMs;
         if (waitMs > 0) this.#at(waitMs, arrive);
-        // As a replica does that has neither state nor log: it promises nothing.
+        // A replica with neither state nor log promises nothing, as in a real node.
         else if (receiver.up && !(receiver.stateMissing && receiver.log.lastIndex() === 0)) {
           receiver.core.step(node.id, message, this.nowMs);
           this.#pump(receiver);
@@ -314,7 +314,7 @@ export class PrimaryNetwork {
 
   #seekState(node: Node): void {
     const primary = this.primary();
-    // One that leads without a state can answer nothing: another must.
+    // A primary without a state cannot serve requests, so it transfers leadership.
     if (primary === node) {
       node.core.transferLeadership(this.#pick().id, this.nowMs);
       this.#pump(node);

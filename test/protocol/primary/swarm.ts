@@ -1,4 +1,4 @@
-/** One seed's life of a `PrimaryNetwork`: faults drawn from the seed, then healing, then progress. */
+/** One seeded run of a `PrimaryNetwork`: random faults, then healing, then progress. */
 import { seededRandom } from '../../support/seeded-random.js';
 import { type PrimaryFaults, PrimaryNetwork } from './network.js';
 
@@ -17,7 +17,7 @@ function faultsOf(seed: number): PrimaryFaults {
   };
 }
 
-/** Throws when a promise is broken, or when nothing moves after healing. */
+/** Throws if a guarantee is violated, or if there is no progress after healing. */
 export function runSeed(seed: number): PrimaryNetwork {
   const network = new PrimaryNetwork(seed, [1, 2, 3, 4, 3, 5][seed % 6]!, faultsOf(seed));
   network.run(FAULTY_MS);

@@ -1,6 +1,6 @@
 /**
- * One quorum core on the bench: a memory store below it, the peers played by the test, and helpers to see what it wants done.
- * `n1` is the core; other members are names.
+ * A test harness for one quorum core, with a memory store and helpers to inspect its effects. The core is `n1`; the test plays
+ * all other members.
  */
 
 import { VERSION_EPOCH_MS } from '../../../src/base/eventual-version.js';
@@ -80,13 +80,13 @@ export function record(value: string, version: number, expiresAtMs = 0): ReadAns
 type Mutate = QuorumMessage & { kind: 'mutate' };
 type Read = QuorumMessage & { kind: 'read' };
 
-/** What a read ended with. */
+/** The outcome of a read. */
 export interface ReadEnd {
   readonly record?: QuorumRecord | undefined;
   readonly failed?: QuorumFailure;
 }
 
-/** The end of a read that failed, once. */
+/** The outcomes of a read that failed exactly once. */
 export function failed(reason: QuorumFailure): ReadEnd[] {
   return [{ failed: reason }];
 }
@@ -191,7 +191,7 @@ export class BenchCore {
     return ends;
   }
 
-  /** Ends the turn. */
+  /** Ends the iteration and returns its effects. */
   take(): QuorumEffects {
     this.effects = this.core.takeEffects();
     return this.effects;
@@ -220,7 +220,7 @@ export class BenchCore {
     this.core.tick(this.nowMs, this.wallMs);
   }
 
-  /** The messages of the last turn to a node; `mutate` and `read` fail when there is not exactly one. */
+  /** The messages of the last iteration to a node; `mutate` and `read` fail when there is not exactly one. */
   messagesTo(peer: NodeId): QuorumMessage[] {
     return this.effects.messages.filter(({ to }) => to === peer).map(({ message }) => message);
   }
@@ -233,7 +233,7 @@ export class BenchCore {
     return only(this.effects.messages, peer, 'read');
   }
 
-  /** The receivers of messages of a kind in the last turn. */
+  /** The recipients of messages of a kind in the last iteration. */
   receivers(kind: QuorumMessage['kind']): NodeId[] {
     return this.effects.messages.filter(({ message }) => message.kind === kind).map(({ to }) => to);
   }

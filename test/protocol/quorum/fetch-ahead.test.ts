@@ -3,7 +3,7 @@ import { tokenOf } from '../../../src/base/slots.js';
 import { fetchAhead } from '../../../src/protocol/quorum/fetch-ahead.js';
 import { MemoryQuorumStore } from './memory-store.js';
 
-/** A store that notes what it is told to fetch. */
+/** A store that records prefetches. */
 class NotingStore extends MemoryQuorumStore {
   readonly fetched: { bucketId: number; tokens: number[] }[] = [];
 

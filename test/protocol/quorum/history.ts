@@ -1,6 +1,6 @@
 /**
- * What eventual buckets promise, checked on the history of a network: what began and ended when, with which version. Each check
- * returns the first violation in words, or undefined.
+ * The guarantees of eventual buckets, checked on a history of operations with their start, end and version. Each check returns a
+ * description of the first violation, or undefined.
  */
 import type { NodeId, QuorumFailure } from '../../../src/protocol/quorum/types.js';
 
@@ -16,7 +16,7 @@ export interface OperationRecord {
   calls: number;
   /** Its coordinator crashed: it may end in any way, also never. */
   abandoned: boolean;
-  /** What an acknowledged write got, what a read found (0: nothing). */
+  /** The version of an acknowledged write, or the version that a read found (0 for none). */
   version: number;
   failure: QuorumFailure | 'overtaken' | undefined;
 }
@@ -81,7 +81,7 @@ export function laterWritesWin(writes: readonly WriteRecord[]): string | undefin
   return undefined;
 }
 
-/** With repair and r + r > n no read goes back behind an earlier one. */
+/** With repair and r + r > n, no read returns an older version than an earlier read. */
 export function readsNeverGoBack(reads: readonly ReadRecord[]): string | undefined {
   for (const later of reads) {
     if (!succeeded(later)) continue;

@@ -1,6 +1,6 @@
 /**
- * The records of quorum buckets in their plainest form: a Map. For tests of what works on a `VersionedRecords`. It can be told to
- * refuse, as a store does that is full, was flushed, or has purged.
+ * A minimal Map-based store of quorum records, for tests of code that uses a `VersionedRecords`. It can be set to reject writes
+ * like a store that is full, flushed or purged.
  */
 import { recordChecksum } from '../../../src/engine/checksum.js';
 import {
@@ -25,13 +25,13 @@ export class MemoryQuorumStore implements VersionedRecords {
   readonly #records = new Map<string, Mutation>();
   previousVersion = 0;
   previousLive = false;
-  /** Refuses all that is live: out of memory. */
+  /** Rejects all live records, as when out of memory. */
   full = false;
   /** Refuses versions up to this one for keys that are absent, as after a purge. */
   purgedThrough = 0;
   /** Refuses versions up to this one, as after a flush. */
   flushedThrough = 0;
-  /** Merges asked for. */
+  /** The number of merge calls. */
   merges = 0;
 
   #id(bucketId: number, key: Buffer): string {

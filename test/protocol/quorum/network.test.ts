@@ -7,7 +7,7 @@ import { type NetworkFaults, type NetworkOptions, QuorumNetwork, TIMING } from '
 
 const SEEDS = Array.from({ length: effort(4) }, (_, i) => i + 1);
 
-/** Each fault is off in some seeds and up to its most in others. */
+/** Each fault is off in some seeds, and has a random rate up to its maximum in others. */
 function swarm(seed: number, crashesPerSecond: number): NetworkFaults {
   const random = seededRandom(seed * 7919);
   const rate = (most: number): number => (random() < 0.35 ? 0 : random() * most);
@@ -115,7 +115,7 @@ describe('a network of quorum cores', () => {
   });
 });
 
-/** A store that claims to have taken what it has not, because something newer stood there. */
+/** A faulty store that reports a record as stored although a newer one was there. */
 class SwallowingStore extends MemoryQuorumStore {
   override merge(...args: Parameters<MemoryQuorumStore['merge']>): ReturnType<MemoryQuorumStore['merge']> {
     const result = super.merge(...args);
@@ -131,7 +131,7 @@ class LeakyStore extends MemoryQuorumStore {
   }
 }
 
-/** A store that takes whatever comes last. */
+/** A faulty store in which the last merge always wins. */
 class LastCallStore extends MemoryQuorumStore {
   override merge(...args: Parameters<MemoryQuorumStore['merge']>): ReturnType<MemoryQuorumStore['merge']> {
     this.remove(args[0], args[1]);

@@ -63,7 +63,7 @@ interface SimulatedNode {
   readonly skewMs: number;
   core: QuorumCore;
   store: MemoryQuorumStore;
-  /** Counts the node's processes: what an earlier one has scheduled is void. */
+  /** Incremented for each process of the node, so that events of an earlier one are dropped. */
   life: number;
   up: boolean;
   journal: Journaled[];
@@ -108,7 +108,7 @@ export class QuorumNetwork {
   readonly #nodes = new Map<NodeId, SimulatedNode>();
   readonly #sets = new Map<string, ReplicaSet>();
   readonly #cut = new Set<string>();
-  /** Counts the breaks of each link: what was on its way before is void. */
+  /** Counts the resets of each link, so that messages sent before a reset are dropped. */
   readonly #breaks = new Map<string, number>();
   readonly #writer = new ByteWriter();
   #events: ScheduledEvent[] = [];
@@ -326,7 +326,7 @@ export class QuorumNetwork {
     const pair = this.#pair(one, other);
     if (this.#cut.has(pair)) return;
     this.#cut.add(pair);
-    // The cut is noticed a little later: until then both send into nothing.
+    // The cut is detected a little later; until then the messages of both sides are lost.
     this.#after(this.#random() * 50, () => {
       if (this.#cut.has(pair)) this.#breakLink(one, other);
     });

@@ -1,4 +1,4 @@
-/** In which order the requests of one turn leave. */
+/** The order in which the requests of one event loop iteration are sent. */
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { forEachMutation } from '../../../src/protocol/quorum/codec.js';

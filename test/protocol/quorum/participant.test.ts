@@ -77,7 +77,7 @@ describe('mutations of another coordinator', () => {
       expect(bench.take().messages[0]!.message).toMatchObject({
         notes: [{ position: 0, what: 'newer', version: 7 }],
       });
-      // A repair brings what others have, and is not stamped again.
+      // A repair carries a record that other replicas hold, so it does not get a new version.
       bench.step('n2', mutate(2, batch, { purpose: 'repair' }));
       return bench.value('k');
     });

@@ -1,4 +1,4 @@
-/** Whom a read asks, when it asks one replica more, and what the core knows of its peers' latency for that. */
+/** Which replicas a read queries, when it queries one more, and the peer latencies on which the core bases this. */
 import { describe, expect, it } from 'vitest';
 import { Latency } from '../../../src/protocol/quorum/latency.js';
 import {

@@ -1,4 +1,4 @@
-/** Read repair: replicas that a read finds stale are repaired, before the answer within r and after it beyond. */
+/** Read repair: stale replicas among the first r are repaired before the response, and any others after it. */
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';

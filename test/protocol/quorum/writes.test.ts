@@ -140,7 +140,7 @@ describe('more writes than the time has versions', () => {
     for (let i = 0; i < 3000; i++) bench.write(`k${i}`, 'v', { replicas: THREE, w: 1 });
     let before = 0;
     for (let i = 0; i < 40; i++) {
-      // Other keys take the latest version along.
+      // Writes of other keys advance the latest version.
       bench.write(`other${i}`, 'v', { replicas: THREE, w: 1 });
       bench.write('k', `value ${i}`, { replicas: THREE, w: 1 });
       const version = bench.store.versionOf(1, Buffer.from('k'));
@@ -338,7 +338,7 @@ describe('a write that meets a newer version', () => {
     expect(again!.value.toString()).toBe('mine');
     expect(bench.mutateTo('n3').batch).toBe(journal[0]);
     expect(bench.store.versionOf(1, Buffer.from('k'))).toBe(again!.version);
-    // The first stamp may be hidden by the newer record: its acknowledgements are worth nothing.
+    // The first version may be hidden by the newer record, so its acknowledgements do not count.
     bench.acknowledge('n3', firstToOther);
     expect(outcomes).toEqual([]);
     bench.acknowledge('n2', bench.mutateTo('n2'));

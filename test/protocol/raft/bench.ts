@@ -73,7 +73,7 @@ export class Bench {
     this.core.persisted(this.log.lastIndex(), this.log.term(this.log.lastIndex()));
   }
 
-  /** Gives a message and returns all that is sent in answer, once durable. */
+  /** Delivers a message and returns all messages sent in response, once durable. */
   step(from: NodeId, message: RaftMessage): OutgoingRaftMessage[] {
     this.core.step(from, message, this.nowMs);
     const effects = this.take();

@@ -1,4 +1,4 @@
-/** Logs of members that have lost records, as Raft could have made them: no repair loses what was committed, or makes up a log. */
+/** Damaged logs that Raft could have produced: no repair loses a committed entry or invents a log. */
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/random.js';
 import type { LastEntry } from '../../../src/protocol/log-core.js';
@@ -97,7 +97,10 @@ describe('a repaired log', () => {
   );
 });
 
-/** What the repair of a member's log comes to, when some entries cannot be read there or elsewhere, but all are known. */
+/**
+ * Returns the result of repairing a member's log when the terms of all entries are known, but some entries are unreadable on this
+ * or other members.
+ */
 function repair(
   logs: readonly Terms[],
   member: number,

@@ -89,19 +89,19 @@ export class MemoryLog implements LogReader {
     };
   }
 
-  /** What a sync that begins now will have made durable when it ends. */
+  /** Begins a sync. The returned function makes the log's current contents durable. */
   beginSync(): () => void {
     const image = this.#image();
     const sync = ++this.#syncsBegun;
     return () => {
-      // One that began later may have ended earlier; it covered this one.
+      // A later sync may have finished first, in which case it covered this one.
       if (sync < this.#newestSync) return;
       this.#newestSync = sync;
       this.#durable = image;
     };
   }
 
-  /** What was acknowledged before it was synced is gone, from `index` on. */
+  /** Drops the entries from `index` on, which were acknowledged before they were synced. */
   lose(index: number): void {
     this.#entries = this.#entries.slice(0, index - this.#compactedIndex - 1);
     this.#durable = this.#image();

@@ -91,7 +91,7 @@ const mutations: readonly PlantedBug[] = [
   ],
 ];
 
-/** Bugs that hurt only where members change. */
+/** Bugs that show only during membership changes. */
 const mutationsOfChanges: typeof mutations = [
   [
     'members change without a joint phase',

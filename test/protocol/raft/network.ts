@@ -28,7 +28,7 @@ export interface NetworkFaults {
   readonly compactRate: number;
   readonly transferRate: number;
   readonly pauseRate: number;
-  /** How often other members are asked for. */
+  /** The rate of membership changes. */
   readonly changeRate: number;
 }
 
@@ -177,7 +177,7 @@ export class RaftNetwork {
     return best;
   }
 
-  /** Runs until `untilMs`, doing random mischief and random work on the way. */
+  /** Runs until `untilMs` with random faults and random work. */
   run(untilMs: number, work: boolean): void {
     while (this.nowMs < untilMs) {
       this.#stepOnce();
@@ -317,7 +317,7 @@ export class RaftNetwork {
     });
   }
 
-  /** Carries out a core's effects in the order that they demand. */
+  /** Executes a core's effects in the required order. */
   pump(node: SimulatedNode): void {
     while (node.core.hasEffects()) {
       const effects = node.core.takeEffects();
@@ -450,7 +450,7 @@ export class RaftNetwork {
     }
   }
 
-  /** Any nodes, in any order: some vote, some learn. */
+  /** Changes the membership to a random set of voters and learners. */
   #changeMembers(leader: SimulatedNode): void {
     const drawn = [...this.nodes.keys()]
       .map((id) => ({ id, place: this.#random() }))
@@ -523,7 +523,7 @@ export class RaftNetwork {
     if (this.#random() < 0.05) node.durableApplied = node.applied;
   }
 
-  /** What is committed in the log says who belongs to the group, after every cut, restart and snapshot. */
+  /** Checks that the committed log determines the membership, after every truncation, restart and snapshot. */
   #checkConfiguration(node: SimulatedNode, index: number): Configuration {
     const configuration = node.core.configurationAt(index);
     const isFirst = this.#configurations[index] === this.#configurations[0];

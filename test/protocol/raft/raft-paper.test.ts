@@ -152,7 +152,7 @@ describe('section 5.3, log replication', () => {
       success: true,
       index: 4,
     });
-    // Of what is older than that, no more is confirmed than is certain.
+    // For an older append, the response confirms only the index that is certain.
     expect(bench.answer('n2', append(2, [0, 0], [entry(1, 1)]))).toMatchObject({ success: true, index: 3 });
   });
 

@@ -60,7 +60,7 @@ interface UnderWay {
   readonly message: RaftMessage;
 }
 
-/** Runs a script; returns it with the effects that it really had, to be compared with what it says. */
+/** Runs a script and returns it with its actual effects, for comparison with the expected ones. */
 export function runScript(text: string): string {
   const lines = text.split('\n');
   const start = lines.findIndex((line) => line.startsWith('group '));

@@ -1,6 +1,4 @@
-/**
- * One seed's life of a `RaftNetwork`: faults drawn from the seed, then healing, then progress.
- */
+/** One seeded run of a `RaftNetwork`: random faults, then healing, then progress. */
 import { seededRandom } from '../../support/seeded-random.js';
 import { type NetworkFaults, type NetworkOptions, RaftNetwork } from './network.js';
 

@@ -1,4 +1,4 @@
-/** What a member makes of time: silences, pauses of its own, and leases of machines that were suspended. */
+/** How a member handles time: silent peers, its own pauses, and leases on suspended machines. */
 import { describe, expect, it, test, vi } from 'vitest';
 import { HeartbeatPace } from '../../../src/protocol/heartbeat-pace.js';
 import type { ReadReady } from '../../../src/protocol/log-core.js';

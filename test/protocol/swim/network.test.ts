@@ -5,7 +5,7 @@ import { SWIM_TIMING } from '../../../src/protocol/swim/options.js';
 import { SwimNetwork, TICK_MS } from './network.js';
 
 const { periodMs, suspicionMultiplier, suspicionMaxMultiplier } = SWIM_TIMING;
-/** Of up to ten members. */
+/** The longest suspicion in a group of up to ten members. */
 const LONGEST_SUSPICION_MS = suspicionMultiplier * suspicionMaxMultiplier * periodMs;
 /** Two rounds of probes as slow as local health makes them, and a suspicion. */
 const settledMs = (nodes: number): number => 2 * nodes * 9 * periodMs + LONGEST_SUSPICION_MS;

@@ -88,7 +88,7 @@ export class SwimNetwork {
     return this.nowMs - fromMs;
   }
 
-  /** Cuts the way from one to the other, one way. */
+  /** Cuts the link in one direction. */
   cut(from: NodeId, to: NodeId): void {
     this.#cut.add(`${from}>${to}`);
   }
@@ -144,7 +144,7 @@ export class SwimNetwork {
     return this.members.get(observer)!.core.stateOf(member);
   }
 
-  /** Do all who run see exactly those alive who run, and all others dead? */
+  /** Returns whether every running member sees exactly the running members as alive, and all others as dead. */
   isAgreed(): boolean {
     for (const observer of this.members.values()) {
       if (!observer.up || observer.paused) continue;

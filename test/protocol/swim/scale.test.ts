@@ -29,7 +29,7 @@ describe('a thousand members', () => {
     expect(quantile(report.firstDetectedMs, 0.5)).toBeLessThan(shortestSuspicionMs + 6 * periodMs);
     expect(quantile(report.firstDetectedMs, 1)).toBeLessThan(shortestSuspicionMs * suspicionMaxMultiplier);
     expect(Math.min(...report.firstDetectedMs)).toBeGreaterThanOrEqual(shortestSuspicionMs);
-    // A handful of periods, as the logarithm of the number of members has it.
+    // Dissemination takes a few periods, logarithmic in the number of members.
     expect(quantile(report.disseminationMs, 1)).toBeLessThan(10 * periodMs);
     // A ping and an ack.
     expect(report.messagesPerNodePeriod).toBeCloseTo(2, 1);

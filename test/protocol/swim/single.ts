@@ -1,4 +1,4 @@
-/** One membership core in a test's hand: time, chance and all messages come from the test. */
+/** One membership core whose time, randomness and messages all come from the test. */
 import { SwimCore } from '../../../src/protocol/swim/core.js';
 import { SWIM_TIMING, type SwimTiming } from '../../../src/protocol/swim/options.js';
 import type {
@@ -91,7 +91,7 @@ export class Single {
     this.#collect();
   }
 
-  /** What has been sent since the last look. */
+  /** Returns the messages sent since the last call. */
   sent(): Sent[] {
     return this.#sent.splice(0);
   }

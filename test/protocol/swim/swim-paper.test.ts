@@ -397,7 +397,7 @@ describe('Lifeguard: local health', () => {
     for (let i = 0; i < 20; i++) {
       node.advance(periodMs / 2, OTHERS);
       node.stall(10_000);
-      // What lay unread is read only after the timer.
+      // Queued messages are read only after the timer has fired.
       for (const { to, message } of node.sent())
         if (message.kind === 'ping') node.hear(to, 'ack', { sequence: message.sequence });
     }

@@ -121,7 +121,7 @@ describe('cluster time', () => {
     const net = new TimeNet([3000, 0, 0, 0, 0]);
     for (const from of [1, 2, 3, 4]) net.report(from, 0);
     expect(Math.abs(net.aheadMs()[0]!)).toBeLessThan(50);
-    // What a node says that has agreed counts, so the latest clock of all would take the others along.
+    // Reports of a node that has agreed count, so the clock that is furthest ahead could pull the others forward.
     net.report(0, 1);
     net.exchange();
     for (const ahead of net.aheadMs()) expect(Math.abs(ahead)).toBeLessThan(50);
@@ -131,7 +131,7 @@ describe('cluster time', () => {
     const net = new TimeNet([0, 0, HOUR_MS]);
     net.report(0, 2);
     net.report(1, 2);
-    // The wrong clock's node goes by the others, and votes for its own clock still.
+    // The node with the wrong clock follows the others, but still votes for its own clock.
     net.report(2, 1);
     for (let round = 0; round < 20; round++) {
       net.exchange(1, [1, 2]);
@@ -170,7 +170,7 @@ describe('cluster time', () => {
     for (const wallAheadMs of [HOUR_MS, -HOUR_MS]) {
       net.restart(1, wallAheadMs);
       expect(net.machines[1]!.time.isAgreed).toBe(false);
-      // It counts for nothing yet.
+      // The restarted node's reports do not count yet.
       net.report(1, 0);
       net.report(1, 2);
       net.report(0, 1);

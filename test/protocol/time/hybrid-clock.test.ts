@@ -128,7 +128,7 @@ describe('the hybrid clock', () => {
     const latest = given.at(-1)!;
     expect(versionMs(latest)).toBeLessThanOrEqual(wallMs + 25);
     expect(clock.next(wallMs, latest)).toBeGreaterThan(latest);
-    // As soon as the time has caught up each has its own again.
+    // Once the wall clock has caught up, versions are unique again.
     expect(new Set([1, 2, 3].map(() => clock.nextOrLatest(wallMs + 100))).size).toBe(3);
   });
 });

@@ -5,7 +5,7 @@ import { RAFT } from '../../../src/replication/log/raft-protocol.js';
 import { type Member, ReplicaWorld, TestRequest } from '../../support/replica-world.js';
 import { bucketOf, type Word } from '../../support/test-machine.js';
 
-/** A follower of the present leader. */
+/** Returns a follower of the current leader. */
 function followerOf(world: ReplicaWorld) {
   const leader = world.leader();
   return world.members.find((member) => member !== leader)!;

@@ -159,7 +159,7 @@ describe('a forwarded request', () => {
     ]);
     first.refuse('leadership-lost');
     expect(arrive(300, large).isRepeat).toBe(false);
-    // The session table sees to small ones, which take no room.
+    // The session table deduplicates small requests, which take no space here.
     expect([arrive(302, 10), arrive(302, 10)].map(({ isRepeat }) => isRepeat)).toEqual([false, false]);
   });
 
@@ -176,7 +176,7 @@ describe('a forwarded request', () => {
         expect(remote.clientBehindMs).toBe(request.clientBehindMs);
         expect(remote.stamp).toEqual(
           request.session ?? {
-            // That of the process, in the group that is asked.
+            // The process's own session for the target group.
             session: '0123456789abcdee',
             sequence: request.sequence,
             acknowledgedBelow: request.acknowledgedBelow,
@@ -199,7 +199,7 @@ describe('a forwarded request', () => {
         whole[at % whole.length]! ^= mask;
         try {
           const remote = new RemoteRequest(shared(hub), 'n2', 1, whole);
-          // What would stop the leader's log must not get so far.
+          // A request that would halt the leader's log must be rejected before it gets there.
           expect(remote.stamp.session).toMatch(/^[0-9a-f]{16}$/);
         } catch (error) {
           expect(error).toBeInstanceOf(DecodeError);
@@ -243,7 +243,7 @@ describe('a forwarded reply', () => {
     new RemoteRequest(shared(fixture.hub), 'n2', 1, request).answer(new Array<Reply>(1000).fill(value));
     expect(fixture.hub.queuedBytes('n2')).toBeLessThan(1_100_000);
     const [notice, body] = fixture.replies();
-    // The asking process does not ask again while this much is being transferred.
+    // The requesting process does not retry while this many bytes are being transferred.
     expect(decodeForwardedReply(notice!, BOOT)).toMatchObject({ sequence: 300, backlogBytes: body!.length });
     expect(body!.length).toBeLessThan(1_100_000);
     const { reply: values } = decodeForwardedReply(body!, BOOT)!;

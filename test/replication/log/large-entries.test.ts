@@ -1,4 +1,4 @@
-/** What large entries that are on their way between members must not hold up. */
+/** Large entries in transit between members must not block other work. */
 import { expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../../sim/network-faults.js';
 import { LIMITS } from '../../../src/base/limits.js';

@@ -35,7 +35,7 @@ class Fixture {
     this.leaders.replicas.set(logNumber, { logNumber, isMember: true, leading, term });
   }
 
-  /** Bodies of the announcements sent since the last look. */
+  /** Returns the bodies of the announcements sent since the last call. */
   announcements(): Buffer[] {
     this.hub.flush();
     const bodies: Buffer[] = [];

@@ -20,12 +20,12 @@ interface Sent {
   readonly to: string;
   readonly sequence: number;
   readonly word: string;
-  /** Of a request that has moved from another group: under which session, and as its how-manieth. */
+  /** For a request that has moved from another group: its session, and its sequence number in that session. */
   readonly session?: string | undefined;
   readonly ofSession?: number | undefined;
 }
 
-/** A submitted request: its replies stand in `replies`. */
+/** A submitted request, whose replies are collected in `replies`. */
 interface Submitted {
   readonly replies: unknown[];
   readonly request: Request;
@@ -74,7 +74,7 @@ class Fixture {
     return { replies, request };
   }
 
-  /** What went out to the peers since the last look. */
+  /** Returns the requests sent to peers since the last call. */
   sent(): Sent[] {
     this.hub.flush();
     const sent: Sent[] = [];
@@ -529,7 +529,7 @@ describe('the end of a request that cannot be answered', () => {
       fc.property(fc.array(anyEvent, { maxLength: 60 }), (events) => {
         const fixture = new Fixture();
         const all: Submitted[] = [];
-        /** Writes that some attempt may have carried out: an error must not call them undone. */
+        /** Writes that some attempt may have executed: an error must not report them as not executed. */
         const maybe = new Set<number>();
         let sequence = 0;
         for (const event of events) {

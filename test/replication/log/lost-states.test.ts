@@ -1,4 +1,4 @@
-/** Members that have lost their states, and have their logs: most of a group at once, too. */
+/** Members that have lost their states but kept their logs, including a majority at once. */
 import { afterAll, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { MENCIUS } from '../../../src/replication/log/mencius-protocol.js';
@@ -6,13 +6,13 @@ import { PRIMARY } from '../../../src/replication/log/primary-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
 import { type Member, ReplicaWorld, type WorldOptions } from '../../support/replica-world.js';
 
-/** Logs begin where the states end. */
+/** Logs are truncated up to the last checkpoint. */
 afterAll(changeLimits({ retainedLogEntries: 0 }));
 
 /** Mencius keeps this many entries more than others do. */
 const WRITES = 700;
 
-/** A group whose logs have lost their beginning, as all states reflect it. */
+/** Returns a group whose logs have been compacted, since all states include the dropped entries. */
 function worldOf(options: WorldOptions): ReplicaWorld {
   const world = new ReplicaWorld({ checkpointIntervalMs: 200, ...options });
   for (let i = 0; i < WRITES; i++) world.run('INCR', 'n');

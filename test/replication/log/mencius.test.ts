@@ -10,7 +10,7 @@ function worldOf(options: WorldOptions = {}): ReplicaWorld {
   return world;
 }
 
-/** Carries a command out at this member, as often as it takes. */
+/** Executes a command at this member, retrying as often as needed. */
 function runAt(world: ReplicaWorld, member: Member, ...words: string[]): unknown {
   return repeatAt(world, member, words, world.request(words).stamp);
 }
@@ -70,7 +70,7 @@ describe('a group that Mencius replicates', () => {
     runAt(world, second, 'SET', 'other', '1');
     isCutOff.value = false;
     world.until('both have ended', () => requests.every(({ outcomes }) => outcomes.length > 0));
-    // The callers ask again for the returned ones, in order.
+    // The callers retry the returned requests, in order.
     for (const { outcome, args, stamp } of requests)
       if (outcome !== '+OK') repeatAt(world, first, ['SET', ...args.map(String)], stamp);
     expect(runAt(world, second, 'GET', 'k')).toBe('later');

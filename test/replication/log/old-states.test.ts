@@ -32,8 +32,8 @@ function untilDurable(world: ReplicaWorld): void {
 }
 
 /**
- * Ends all members and leaves them as the repair of their logs does when one more entry is nowhere but in the state of some: all logs begin behind it,
- * and the others' states are from before it.
+ * Stops all members and leaves them as log repair does when one more entry exists only in the state of some members: all logs
+ * begin after that entry, and the other members' states are from before it.
  */
 function stopBefore(world: ReplicaWorld, hasEntry: (member: Member) => boolean): void {
   const { running } = world;

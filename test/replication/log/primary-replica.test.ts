@@ -11,7 +11,7 @@ import {
 } from '../../support/replica-world.js';
 import { bucketOf } from '../../support/test-machine.js';
 
-/** Logs are cut early, so that few writes are many. */
+/** Logs are truncated early, so that a few writes are enough. */
 afterAll(changeLimits({ retainedLogEntries: 20 }));
 
 /** Buckets 0, 1 and 2 wait for no replica, for one, and for all. */

@@ -40,7 +40,7 @@ class Fixture {
     this.reads.follow([{ id: GROUP, members: ['n2', 'n3'] }]);
   }
 
-  /** Whether a member is asked, and the replies. */
+  /** Submits a read, and returns whether it was sent to a member, and its replies. */
   ask(changes: Partial<Request> = {}): { readonly isAsked: boolean; readonly replies: unknown[] } {
     const replies: unknown[] = [];
     const isAsked = this.reads.ask(GROUP, {
@@ -56,7 +56,7 @@ class Fixture {
     return { isAsked, replies };
   }
 
-  /** What the members were asked since the last look. */
+  /** Returns the requests sent to members since the last call. */
   questions(): Question[] {
     this.hub.flush();
     const questions: Question[] = [];

@@ -87,12 +87,12 @@ describe('idle time', () => {
     world.run('SET', 'k', 'x');
     const { machine } = leader.replica;
     const { access } = machine.retention.get(0)!;
-    // The background search is kept away: the read alone finds it.
+    // Disables the background search, so that only the read finds the idle key.
     access.findIdle = () => undefined;
     const usedAtMs = access.timeMs;
     let seen: unknown = 'x';
     world.until('it is gone', () => {
-      // A look that does not count as a use.
+      // This check does not count as an access.
       seen = world.run('STRLEN', 'other') === 0 ? world.run('EXISTS', 'k') : 1;
       const idleMs = access.timeMs - usedAtMs;
       if (idleMs < MAX_IDLE_MS - 200) expect(seen).toBe(1);
@@ -162,7 +162,7 @@ describe('a bound of memory', () => {
       const world = worldWith(`bound-${eviction}`, { maxMemoryBytes: BOUND, eviction });
       const highest = writeOver(world, 180, (round) => (round < 60 ? 400 : round < 120 ? 60 : 1500));
       expect(highest).toBeLessThan(BOUND * 1.05);
-      // Not by removing far too much either.
+      // Eviction must not remove far too much either.
       world.pass(500);
       for (const member of world.members) expect(memoryOf(member)).toBeGreaterThan(BOUND * 0.85);
       world.agree();
@@ -239,7 +239,7 @@ describe('a bound of memory', () => {
           world,
           Array.from({ length: 500 }, (_, i) => ['SET', `k${first + i}`, Buffer.alloc(400, 'v')]),
         );
-      // The leader goes on until the bucket is below its line.
+      // The leader keeps evicting until the bucket is below its threshold.
       world.pass(1000);
       return world;
     }
@@ -251,7 +251,7 @@ describe('a bound of memory', () => {
       const [nearly, small] = [Buffer.alloc(BOUND - 1000), Buffer.alloc(1000)];
       for (const words of [
         ['SET', 'large', Buffer.alloc(2 * BOUND)],
-        // Without its index the bucket would have room for it.
+        // The value would fit if the bucket had no index.
         ['SET', 'large', nearly],
         ['SETRANGE', 'large', String(2 * BOUND), 'x'],
         ['SETBIT', 'large', String(8 * 2 * BOUND), '1'],
@@ -278,7 +278,7 @@ describe('a bound of memory', () => {
         execute(queued('SET', 'a', tail), queued('APPEND', 'a', tail), queued('APPEND', 'a', tail)),
       ).toBe(OOM);
       expect(keysOf(world)).toBe(keys);
-      // What is overwritten takes no room.
+      // An overwritten value takes no space.
       const third = Buffer.alloc(BOUND / 4);
       expect(execute(queued('SET', 'a', third), queued('SET', 'a', third))).toEqual(['+OK', '+OK']);
       expect(world.run('STRLEN', 'a')).toBe(third.length);
@@ -290,7 +290,7 @@ describe('a bound of memory', () => {
       expect(world.run('APPEND', 'large', Buffer.alloc(BOUND / 8))).toBe(HALF.length + BOUND / 8);
       const keys = Number(keysOf(world));
       expect(keys).toBeGreaterThan(1000);
-      // The value as it would be is too large, though what is added is not.
+      // The resulting value is too large, although the appended part is not.
       expect(world.run('APPEND', 'large', HALF)).toBe(OOM);
       expect(world.run('COPY', 'large', 'other')).toBe(OOM);
       expect([keysOf(world), world.run('STRLEN', 'large')]).toEqual([keys, HALF.length + BOUND / 8]);

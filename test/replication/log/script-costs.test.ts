@@ -46,7 +46,7 @@ class Fixture {
     },
   );
 
-  /** Runs a script this often in one turn, each time for so long. Returns the number of runs in each entry. */
+  /** Runs a script `times` times in one event loop iteration, each for `eachMs`. Returns the number of runs in each entry. */
   run(script: string, times: number, eachMs: number): number[] {
     const source = bytes(script);
     const key = bytes('k');

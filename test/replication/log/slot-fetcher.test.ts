@@ -23,7 +23,7 @@ function filled(seed: string): ReplicaWorld {
   return world;
 }
 
-/** The engine gives something else than was written, and the replica is told of it. */
+/** Corrupts these keys in the engine, and notifies the replica. */
 function lose({ life, replica }: Member, keys: readonly string[]): void {
   const engine = life.engines.open(bucketOf(0));
   for (const key of keys) engine.put(tokenOf(bytes(key)), bytes(key), bytes('damaged'), 1, 0);

@@ -18,7 +18,7 @@ beforeEach(() => {
 
 afterEach(() => restore());
 
-/** The receiver says that it has the first chunk, and nothing after that. */
+/** Lets only the receiver's acknowledgement of the first chunk through. */
 function onlyFirstAnswer(receiver: Member): (message: SeenMessage) => boolean {
   let answers = 0;
   return ({ kind, from }) => kind !== MESSAGE.slotProgress || from !== receiver.id || ++answers === 1;
@@ -26,14 +26,14 @@ function onlyFirstAnswer(receiver: Member): (message: SeenMessage) => boolean {
 
 const isChunk = ({ kind }: SeenMessage): boolean => kind === MESSAGE.slotChunk;
 
-/** A follower that lost so much that its leader's log begins behind it: it is down, and the others have gone on. */
+/** Returns a follower that is down and so far behind that its leader's log begins after its last entry. */
 function laggard(world: ReplicaWorld, writes = 60): Member {
   const leader = world.leader();
   const follower = world.members.find((member) => member !== leader)!;
   world.run('SET', 'before', 'x');
   world.agree();
   world.until('its log is cut', () => follower.life.log.group(1).firstIndex() > 2);
-  // With these it becomes durable that the log was cut.
+  // This write makes the log's truncation durable.
   world.run('SET', 'before', 'y');
   world.agree();
   follower.crash();
@@ -47,7 +47,7 @@ function laggard(world: ReplicaWorld, writes = 60): Member {
   return follower;
 }
 
-/** What a snapshot says of slots that are the same, or empty. */
+/** The bytes that a snapshot spends on slots that are equal or empty. */
 const SLOTS_BYTES = SLOT_COUNT * 18;
 const VALUE_BYTES = 10_000;
 
@@ -363,7 +363,7 @@ describe('a receiver', () => {
     follower.start();
     world.until('the state is on its way', () => follower.replica.stateMissing);
     world.pass(300);
-    // A head of the present leader, but of a state before that: as of a leader that has only just begun to apply its log.
+    // Metadata of an outdated snapshot from the current leader, as sent by a leader that has only just begun to apply its log.
     const leader = world.leader();
     expect(follower.life.log.group(1).firstIndex()).toBeGreaterThan(2);
     const { term } = leader.replica;
@@ -379,7 +379,7 @@ describe('a receiver', () => {
   });
 });
 
-/** Head and end of a snapshot as of index 1. */
+/** Returns the metadata and end messages of a snapshot as of index 1. */
 function oldSnapshot(term: number, head: Buffer): Buffer[] {
   const header = { snapshotId: 7, term };
   const configuration = { voters: ['n1', 'n2', 'n3'], outgoing: [], learners: [] };

@@ -1,4 +1,4 @@
-/** Bounds of eventual buckets: replicas that keep idle time and memory, each for itself, and tell each other. */
+/** Bounds of eventual buckets: each replica enforces idle time and memory by itself, and notifies the others. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/random.js';
@@ -39,13 +39,13 @@ interface Replica {
   readonly retention: EventualRetention;
 }
 
-/** Replicas of one bucket, whose news travel within the turn, or are lost. */
+/** Replicas of one bucket, whose retention messages arrive within the same iteration or are lost. */
 class Replicas {
   readonly all: readonly Replica[];
   nowMs = 1000;
   #lastVersion = 0;
   readonly #sent: { readonly from: string; readonly to: string; readonly body: Buffer }[] = [];
-  /** Are news from one to the other lost? */
+  /** Returns whether messages from one replica to the other are lost. */
   loses: (from: string, to: string) => boolean = () => false;
   newsBytes = 0;
 
@@ -112,7 +112,7 @@ class Replicas {
     return this.all[at]!.store.versionOf(BUCKET, bytes(key)) !== 0;
   }
 
-  /** One turn of every replica, and what they tell each other. True when some have more to do. */
+  /** Runs one iteration of every replica and delivers their messages. Returns whether any has more to do. */
   turn(): boolean {
     let goesOn = false;
     for (const { retention } of this.all) if (retention.collect()) goesOn = true;
@@ -307,7 +307,7 @@ describe('a bound of memory', () => {
       world.write(`session${i}`, Buffer.alloc(1000), world.all, world.wallMs + 1000);
     world.pass(2000);
     for (let i = 0; i < 1000; i++) world.write(`k${i}`, Buffer.alloc(1000));
-    // Readers of what has expired do not make it look used.
+    // Reading an expired key does not count as a use.
     expect(readable(world.all[0]!.store.read(BUCKET, bytes('session399')))?.expiresAtMs).toBeLessThan(
       world.wallMs,
     );
@@ -348,7 +348,7 @@ describe('a bound of memory', () => {
     world.write('k', 'newer');
     for (let i = 0; world.holds(0, 'first90'); i++) world.write(`then${i}`, Buffer.alloc(1000));
     expect(world.holds(0, 'k')).toBe(true);
-    // It is one of the next to go, and for this message about twenty would.
+    // The key is among the next to be evicted, and this message would evict about twenty.
     const { store } = world.all[0]!;
     expect(store.merge(BUCKET, bytes('k'), Buffer.alloc(20_000), late, 0, world.wallMs)).toBe('older');
     expect(world.read(0, 'k')).toBe('newer');
@@ -478,7 +478,7 @@ describe('a bound of idle time', () => {
     world.noteTime();
     expect(world.read(0, 'k')).toBeUndefined();
     expect(world.holds(0, 'k')).toBe(true);
-    // The mark of a deletion must be seen however old it is.
+    // A tombstone must be visible however old it is.
     expect(readable(store.read(BUCKET, bytes('deleted')))?.expiresAtMs).toBe(DELETED_MS);
     const version = world.version();
     store.merge(BUCKET, bytes('k'), NO_VALUE, version, DELETED_MS, world.wallMs);
@@ -505,7 +505,7 @@ describe('a bound of idle time', () => {
     for (let late = 1; late <= 16; late++) {
       const world = new Replicas(2, { maxIdleMs: MAX_IDLE_MS });
       world.write('k', 'v');
-      // Everything that they tell each other for a while is lost, and one of them serves a read.
+      // All messages between the replicas are lost for a while, and one of them serves a read.
       world.loses = () => true;
       world.pass((MAX_IDLE_MS * late) / 16);
       expect(world.read(1, 'k')).toBe('v');
@@ -525,7 +525,7 @@ describe('a bound of idle time', () => {
     const world = new Replicas(2, { maxIdleMs: MAX_IDLE_MS });
     world.write('used', 'v');
     world.write('unused', 'v');
-    // What the second tells is lost.
+    // The second replica's messages are lost.
     world.loses = (from) => from === 'b';
     world.pass(2 * MAX_IDLE_MS, () => expect(world.read(1, 'used')).toBe('v'));
     expect(world.holds(0, 'used')).toBe(false);

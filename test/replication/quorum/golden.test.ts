@@ -44,11 +44,11 @@ describe('the golden file of queries', () => {
   const REPLIES: readonly Reply[] = [
     300,
     [KEY, Buffer.from([0xff])],
-    ErrorReply.of('NOT_SUPPORTED', 'the node asked does not know the command'),
+    ErrorReply.of('NOT_SUPPORTED', 'the queried node does not know the command'),
   ];
   const FIRST_ID = 300;
 
-  /** A node whose messages are kept, and whose first question has this number. */
+  /** A node whose messages are recorded, and whose first request id is `FIRST_ID`. */
   function fixture() {
     const env = manualEnv('queries');
     const sent: { readonly kind: number; readonly body: Buffer }[] = [];

@@ -101,7 +101,7 @@ class Fixture {
     });
   }
 
-  /** Writes one key at this node alone and ends the turn's reading; the outcome, once there is one. */
+  /** Writes one key at this node alone and starts the submitted writes. The returned list receives the outcome. */
   write(key: string, options: { durable?: boolean; value?: Buffer } = {}): WriteOutcome[] {
     const outcomes: WriteOutcome[] = [];
     this.replica.submit({
@@ -252,7 +252,7 @@ describe('the replica of eventual buckets', () => {
   test('bounds the journal that is not synced yet', () => {
     const { replica, env, write } = bound();
     const value = Buffer.alloc(900_000);
-    // The turns of the clock stand still: what is written is neither collected nor synced.
+    // No iteration runs, so the writes are neither collected nor synced.
     for (let i = 0; i < 80; i++) write(`k${i}`, { value });
     const awaiting: Parameters<QuorumReplica['collect']>[0] = [];
     replica.collect(awaiting);

@@ -20,7 +20,7 @@ function setOf(members: readonly string[]): ReplicaSet {
   return { members, includesSelf: members.includes('n1'), others: members.filter((id) => id !== 'n1') };
 }
 
-/** A route whose replica and peers only note what they are asked; the test answers. */
+/** A route whose replica and peers only record their requests; the test responds. */
 class Fixture {
   readonly writes: QuorumWrite[] = [];
   readonly reads: QuorumRead[] = [];
@@ -98,7 +98,7 @@ class Fixture {
     return replies;
   }
 
-  /** The answer to a SET that ended so. */
+  /** Returns the reply to a SET with this outcome. */
   written(outcome: WriteOutcome, bucket?: BucketDescription): unknown {
     const replies = this.submit(['SET', 'a', 'x'], bucket);
     this.writes.at(-1)?.written(outcome);

@@ -16,7 +16,7 @@ interface Sent {
   readonly body: Buffer;
 }
 
-/** One node's questions; what it sends stays here until a test hands it on. */
+/** One node's remote queries. Its messages stay here until a test delivers them. */
 class Asker {
   readonly env = manualEnv('queries');
   readonly sent: Sent[] = [];

@@ -15,7 +15,7 @@ import {
   VALUES,
 } from './words.js';
 
-/** Few, so that they meet. Some sets have integers alone. */
+/** Few members, so that commands hit the same ones. Some sets have only integers. */
 const MEMBERS: readonly Word[] = [
   'a',
   'b',
@@ -31,7 +31,7 @@ const MEMBERS: readonly Word[] = [
 const member = (pick: Pick): Word => one(pick, MEMBERS);
 const keyAndMembers = (pick: Pick): Word[] => [key(pick), ...several(pick, () => member(pick))];
 const keyAndMember = (pick: Pick): Word[] => [key(pick), member(pick)];
-/** Which elements are chosen is each store's own; all of them are the same. */
+/** Each store picks random elements in its own way, so only counts that return none or all are comparable. */
 const countOfAll = (pick: Pick): Word => one(pick, ['0', '100', '100', 'x']);
 const memberScan = (pick: Pick): Word[] => [
   key(pick),

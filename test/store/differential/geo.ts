@@ -11,7 +11,7 @@ const CENTRES = [
   [-40, 83],
 ] as const;
 
-/** Without the key, Redis does not look at the other words of GEORADIUSBYMEMBER. So that command always gets one that is there. */
+/** Without the key, Redis does not parse the other arguments of GEORADIUSBYMEMBER. So that command always gets an existing key. */
 export const PLACES = ['geoadd', 'places', 13, 38, 'town 0'] as const;
 
 const places = (pick: Pick): Word =>

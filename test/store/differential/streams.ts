@@ -32,7 +32,7 @@ const bound = (pick: Pick, sign: string): Word =>
 const number = (pick: Pick): Word =>
   pick(12) === 0 ? one(pick, ['-1', '-2', 'x', '9223372036854775807']) : pick(6);
 const days = (pick: Pick): Word => one(pick, [0, 0, 0, 0, -5, DAY_MS / 2, 2.5 * DAY_MS, 'x']);
-/** Each of the options or none, and now and then a wrong word. */
+/** Picks a random subset of the options, and occasionally adds an invalid argument. */
 const some = (pick: Pick, ...options: Word[][]): Word[] => [
   ...options.filter(() => pick(3) === 0).flat(),
   ...(pick(30) === 0 ? [one(pick, ['FOO', 'COUNT'])] : []),

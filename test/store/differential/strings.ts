@@ -196,7 +196,7 @@ export const STRING_MAKERS: Makers = {
     ]),
 };
 
-/** Of Redis and Quoin in turn: what one has dumped is restored by both. */
+/** Dumps from both Redis and Quoin: what one has dumped is restored by both. */
 export const DUMPS: Buffer[] = [Buffer.alloc(0), Buffer.alloc(12, 1)];
 
 const bitOffset = (pick: Pick): Word =>
@@ -207,7 +207,7 @@ function isNoHugeOffset(text: string): boolean {
   return !/^\d+$/.test(text) || Number(text) < 1000 || Number(text) > 2 ** 33;
 }
 
-/** Some versions of Redis read no further than an absent key; bad words are compared on present ones, below. */
+/** Some versions of Redis stop parsing at an absent key, so invalid arguments are compared on existing keys, below. */
 function bitRange(pick: Pick): Word[] {
   const offset = (): Word => pick(40) - 20;
   if (pick(3) === 0) return [];

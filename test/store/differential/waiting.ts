@@ -1,4 +1,4 @@
-/** Words for the pops that wait. */
+/** Arguments for blocking pops. */
 import type { Word } from '../../support/test-machine.js';
 import { LIST_MAKERS, SORTED_SET_MAKERS } from './collections.js';
 import { keys, type Makers, one, type Pick, twoKeys } from './words.js';

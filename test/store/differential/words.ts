@@ -1,4 +1,4 @@
-/** Words from which random commands are made: few, so that the commands meet, and many that are not valid. */
+/** Arguments for random commands: few, so that commands hit the same keys, and many that are invalid. */
 import { seededRandom } from '../../support/seeded-random.js';
 import { bytes, type Word } from '../../support/test-machine.js';
 
@@ -105,7 +105,7 @@ export function one<T>(pick: Pick, from: readonly T[]): T {
   return from[pick(from.length)]!;
 }
 
-/** By command: makes the words behind its name. */
+/** For each command, a function that generates its arguments. */
 export type Makers = Readonly<Record<string, (pick: Pick) => Word[]>>;
 
 export function mixCase(pick: Pick, word: string): string {

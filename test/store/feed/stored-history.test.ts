@@ -51,7 +51,7 @@ class Replica {
     } while (this.clock.deferred > 0 || this.disk.pendingSyncs > 0);
   }
 
-  /** Stores the present state with this head. */
+  /** Stores the current state with this metadata. */
   store(head: string): void {
     this.feed.mark(Buffer.from(head));
     this.settle();

@@ -19,7 +19,7 @@ import { PLACES } from '../differential/geo.js';
 import { SORTED_DATA } from '../differential/sort.js';
 import { generator, type Makers, one, several } from '../differential/words.js';
 
-/** Runs the commands in ARGV, each behind the number of its words. */
+/** Runs the commands in ARGV, each preceded by its argument count. */
 const SEVERAL_COMMANDS = `local replies, at = {}, 1
   while at <= #ARGV do
     replies[#replies + 1] = {redis.pcall(unpack(ARGV, at + 1, at + ARGV[at]))}

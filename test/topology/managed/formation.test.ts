@@ -22,7 +22,7 @@ type Changes = Partial<FormationHost> & {
   readonly placement?: PlacementName;
 };
 
-/** One node's way to its cluster, and what came of it. */
+/** One node's cluster formation, and its outcome. */
 class Fixture {
   readonly self: NodeDescription;
   readonly maps: ClusterMap[] = [];

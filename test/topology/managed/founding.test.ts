@@ -1,6 +1,6 @@
 /**
- * First nodes that begin a cluster, all or a majority of them, while hellos are lost, late and doubled, and nodes start again. They never
- * begin two, and the test finds out when a rule that this needs is broken.
+ * Initial nodes, all or a majority of them, form a cluster while hellos are lost, delayed and duplicated, and nodes restart. They
+ * never form two clusters, and the test detects when a rule that ensures this is broken.
  */
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/random.js';
@@ -125,7 +125,7 @@ class World {
     for (const { map, formation } of nodes) if (map === undefined) formation.tick(this.#nowMs);
   }
 
-  /** These alone can be reached, and nothing is lost between them. */
+  /** Runs formation with only these nodes reachable, and no message loss between them. */
   settle(nodes: readonly FirstNode[], random: SeededRandom): void {
     for (let round = 0; round < 40 && nodes.some(({ map }) => map === undefined); round++) {
       this.loseAll();
@@ -136,7 +136,7 @@ class World {
   }
 }
 
-/** Returns how many clusters there are after a run of chance; nodes stop being heard of for parts of it. */
+/** Returns the number of clusters after a random run, during parts of which some nodes are unreachable. */
 function clustersAfter(seed: number, bugs: Bugs): number {
   const random = new SeededRandom(`founding ${seed}`);
   const world = new World(seed % 2 === 0 ? 3 : 5, bugs);

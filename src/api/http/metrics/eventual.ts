@@ -53,7 +53,7 @@ export const EVENTUAL_METRICS: readonly Metric[] = [
   ofEventual(
     'counter',
     'quoin_speculative_reads_total',
-    'Additional replicas asked because a reply was late',
+    'Additional replicas queried because a reply was late',
     ({ quorum }) => quorum.speculativeReads,
   ),
   ofEventual(
@@ -71,7 +71,7 @@ export const EVENTUAL_METRICS: readonly Metric[] = [
   ofEventual(
     'counter',
     'quoin_hints_dropped_total',
-    'Stored mutations dropped because of their age or lack of room',
+    'Stored mutations dropped because of their age or lack of space',
     ({ handoff }) => handoff.expired + handoff.overflowed,
   ),
   ofEventual(

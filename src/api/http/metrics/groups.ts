@@ -35,7 +35,7 @@ function ofLogs(name: string, help: string, value: (local: LocalStatus) => numbe
   };
 }
 
-/** Empty unless this node leads the log. */
+/** Returns the lag of each follower. The list is empty unless this node leads the log. */
 function lagOfFollowers(node: NodeServer, { labels, local }: LocalLog): readonly Sample[] {
   if (local.role !== 'leader') return [];
   return Object.entries(local.matchIndexes)

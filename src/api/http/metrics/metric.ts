@@ -8,7 +8,7 @@ import type { NodeServer } from '../../../server/types.js';
 /** The objects from which metrics read their values. */
 export interface MetricSources {
   readonly node: NodeServer;
-  /** Undefined: connections are not encrypted. */
+  /** The TLS state, or undefined if connections are not encrypted. */
   readonly security: Pick<ConnectionSecurity, 'expiresAtMs'> | undefined;
 }
 

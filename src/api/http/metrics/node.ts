@@ -1,4 +1,4 @@
-/** Metrics of the node itself: its requests, log, links, disk and place in the cluster. */
+/** Metrics of the node itself: its requests, log, links, disk and cluster membership. */
 import { movingSlotsOf } from '../../../cluster/slot-changes.js';
 import type { MoveProgress } from '../../../server/rebalancing/types.js';
 import type { NodeCounters } from '../../../server/types.js';
@@ -98,7 +98,7 @@ export const NODE_METRICS: readonly Metric[] = [
   counted(
     'counter',
     'quoin_log_repaired_places_total',
-    'Damaged places of the log that were repaired when the node started',
+    'Damaged parts of the log that were repaired when the node started',
     ({ logRepairedPlaces }) => logRepairedPlaces,
   ),
   counted(

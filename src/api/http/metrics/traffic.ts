@@ -37,7 +37,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
   {
     name: DURATIONS,
     type: 'histogram',
-    help: 'Duration of requests that read or write keys, from their arrival to the answer',
+    help: 'Duration of requests that read or write keys, from their arrival to the response',
     labels: ['server', 'kind'],
     read: ({ node }) =>
       ofServers(node.status.traffic, ({ reads, writes }, labels) => [
@@ -48,7 +48,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
   {
     name: 'quoin_client_errors_total',
     type: 'counter',
-    help: 'Errors with which clients were answered, by code; the cause is the cluster or the request',
+    help: 'Errors returned to clients, by code; the cause is the cluster or the request',
     labels: ['server', 'code', 'cause'],
     read: ({ node }) =>
       ofServers(node.status.traffic, ({ errors }, labels) =>

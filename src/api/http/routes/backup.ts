@@ -48,9 +48,9 @@ export const backUp: Route = {
   summary: 'Make a backup',
   query: {
     bucket: about(listOf(TEXT), 'Default: all.'),
-    every: about(DURATION, 'Go on with all changes, in steps of this length.'),
+    every: about(DURATION, 'Keep streaming all later changes, at this interval.'),
   },
-  answers: { 200: { description: 'A backup. Its last piece says whether it is whole.', content: BYTES } },
+  answers: { 200: { description: 'A backup. Its last chunk says whether it is complete.', content: BYTES } },
   async handle({ gateway, query, request, reply }) {
     const wanted = requestIn(query);
     const check = (): void => {

@@ -41,7 +41,7 @@ export function bucketJson(bucket: BucketDescription): Json {
   };
 }
 
-/** Without `flushedThrough`, which is internal to the map. */
+/** Converts a quorum policy to JSON, without `flushedThrough`, which is internal to the map. */
 function quorumJson(policy: QuorumPolicy): Json {
   const { n, r, w, readRepair, hintedHandoff, antiEntropy, firstFound = false, durable = false } = policy;
   return { n, r, w, readRepair, hintedHandoff, antiEntropy, firstFound, durable };
@@ -127,9 +127,9 @@ export const updateBucket: Route = {
   path: '/v1/buckets/:name',
   needs: 'quoin.bucket|update',
   tag: 'Buckets',
-  summary: 'Change what can be changed while data is in a bucket',
+  summary: 'Update the mutable settings of a bucket',
   body: json(named('BucketChanges')),
-  answers: { 200: jsonAnswer('The bucket as it is now.', named('Bucket')) },
+  answers: { 200: jsonAnswer('The updated bucket.', named('Bucket')) },
   checkHead: ({ gateway, path }) => {
     requireBucket(gateway, path.name);
   },

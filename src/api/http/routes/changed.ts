@@ -13,11 +13,11 @@ export const listChangedKeys: Route = {
   summary: 'Wait for keys that have changed',
   hasNoHead: true,
   query: {
-    prefix: about(TEXT, 'Of the keys. Default: all.'),
-    after: about(TEXT, 'The position of the answer before. Default: from now on.'),
-    wait: about(DURATION, 'Answer without keys when this time is over. Default: at once.'),
+    prefix: about(TEXT, 'Only keys with this prefix. Default: all keys.'),
+    after: about(TEXT, 'The position from the previous response. Default: the current position.'),
+    wait: about(DURATION, 'How long to wait for a change before responding without keys. Default: no waiting.'),
   },
-  answers: { 200: jsonAnswer('Each key once.', named('ChangedKeys')) },
+  answers: { 200: jsonAnswer('The changed keys, without duplicates.', named('ChangedKeys')) },
   async handle(call) {
     const waitMs = waitIn(call) ?? 0;
     const { stream, watched } = openStream(call);

@@ -25,7 +25,7 @@ import { bucketJson } from './buckets.js';
 import { progressJson } from './rebalance.js';
 
 const DOWN = {
-  down: about(oneOf(['yes']), 'If the node is down, others do not wait for what it alone has.'),
+  down: about(oneOf(['yes']), 'If the node is down, do not wait for data that only it has.'),
 };
 const SUBSTITUTE = objectOf({ by: about(TEXT, 'The id of the spare.') });
 
@@ -208,10 +208,10 @@ export const getCluster: Route = {
   path: '/v1/cluster',
   needs: ANY_USER,
   tag: 'Cluster',
-  summary: 'Describe the cluster, and the part of this node in it',
+  summary: 'Describe the cluster and the state of this node',
   query: {
-    digests: about(oneOf(['yes']), 'Add digests of what this node holds.'),
-    epoch: about(COUNT, 'Describe the map at this epoch, without the part of this node.'),
+    digests: about(oneOf(['yes']), 'Include digests of the data on this node.'),
+    epoch: about(COUNT, 'Describe the map at this epoch, without the state of this node.'),
   },
   answers: {
     200: jsonAnswer('The cluster map as this node knows it.', {
@@ -229,7 +229,7 @@ export const listNodes: Route = {
   path: '/v1/nodes',
   needs: 'info',
   tag: 'Cluster',
-  summary: 'List nodes, and what this one has counted',
+  summary: 'List the nodes, with the counters of this node',
   answers: {
     200: jsonAnswer(
       'All nodes of the cluster.',
@@ -264,9 +264,9 @@ export const removeNode: Route = {
   path: '/v1/nodes/:id',
   needs: 'quoin.cluster|remove',
   tag: 'Cluster',
-  summary: 'Let a node leave the cluster',
+  summary: 'Remove a node from the cluster',
   query: DOWN,
-  answers: { 202: jsonAnswer('It leaves when others have what it holds.', named('Node')) },
+  answers: { 202: jsonAnswer('The node, which leaves once other nodes have its data.', named('Node')) },
   async handle({ gateway, path, query, reply }) {
     const node = await gateway.node.admin.nodes.remove(path.id, isGivenUp(query));
     return reply.code(202).send(nodeJson(gateway, node));
@@ -278,7 +278,7 @@ export const replaceNode: Route = {
   path: '/v1/nodes/:id/replacement',
   needs: 'quoin.cluster|replace',
   tag: 'Cluster',
-  summary: 'Let a spare take the place of a node',
+  summary: 'Replace a node with a spare',
   query: DOWN,
   body: json(SUBSTITUTE),
   answers: { 202: jsonAnswer('The spare.', named('Node')) },
@@ -290,7 +290,7 @@ export const replaceNode: Route = {
   },
 };
 
-/** `?down=yes`: if the node is down, others do not wait for what it alone may have. */
+/** Parses `?down=yes`, which means that if the node is down, the others do not wait for data that only it may have. */
 function isGivenUp(query: Query): boolean {
   const down = query.text('down');
   if (down !== undefined && down !== 'yes')

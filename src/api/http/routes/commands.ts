@@ -1,4 +1,7 @@
-/** One of Redis's commands on a collection: `POST /v1/commands/{bucket}` with its words as a JSON list, such as `["HSET", "user:1", "name", "Ada"]`. */
+/**
+ * Runs a Redis command on a collection: `POST /v1/commands/{bucket}` with the name and arguments as a JSON list, such as
+ * `["HSET", "user:1", "name", "Ada"]`.
+ */
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type PlainReply, replyToJson } from '../../../base/plain-reply.js';
@@ -71,7 +74,7 @@ export const runCommand: Route = {
       throw new QuoinError(
         'REQUEST_TOO_LARGE',
         `the reply has more than ${LIMITS.maxPostedReplyBytes} bytes`,
-        { remedy: 'Ask for fewer elements at a time.' },
+        { remedy: 'Request fewer elements at a time.' },
       );
     return { reply: replyToJson(reply) };
   },
@@ -82,12 +85,12 @@ export const awaitCommand: Route = {
   path: '/v1/commands/:bucket/ready',
   needs: EACH_OPERATION,
   tag: 'Keys',
-  summary: 'Wait until a blocking command would get something, without running it',
-  query: { wait: about(DURATION, 'Answer when this time is over. Default: 10s.') },
+  summary: 'Wait until a blocking command would return an element, without running it',
+  query: { wait: about(DURATION, 'The maximum time to wait. Default: 10s.') },
   body: WORDS,
   // Large enough for the arguments of XREADGROUP: a key, a group and a consumer.
   maxBodyBytes: 32 * LIMITS.maxKeyBytes,
-  answers: { 200: jsonAnswer('False: the time is over.', objectOf({ ready: FLAG })) },
+  answers: { 200: jsonAnswer('Whether the command is ready; false if the wait timed out.', objectOf({ ready: FLAG })) },
   async handle(call) {
     const { gateway, path, body, request } = call;
     const bucket = requireBucket(gateway, path.bucket);

@@ -33,7 +33,7 @@ export const runConsoleCommands: Route = {
   tag: 'Keys',
   // The Redis-protocol server counts each command.
   countsAs: 'nothing',
-  summary: 'Run Redis commands, and get their replies as text for people',
+  summary: 'Run Redis commands, and get their replies as readable text',
   query: {},
   body: COMMANDS,
   maxBodyBytes: LIMITS.maxConsoleRequestBytes,

@@ -20,7 +20,7 @@ export const getCoordinator: Route = {
   path: '/v1/coordinator',
   needs: ANY_USER,
   tag: 'Cluster',
-  summary: 'The addresses of a node that answers clients, the next one each time',
+  summary: 'Get the addresses of a coordinator, chosen round-robin',
   answers: { 200: jsonAnswer('A coordinator.', named('Coordinator')) },
   handle({ gateway }) {
     const coordinators = healthyCoordinators(gateway);

@@ -64,7 +64,7 @@ export const getDashboard: Route = {
   path: '/',
   needs: ANYBODY,
   tag: 'Node',
-  summary: 'The dashboard, a page for browsers',
+  summary: 'Get the dashboard page',
   answers: { 200: { description: 'The page.', content: { type: 'text/html', schema: TEXT } } },
   async handle({ request, reply }) {
     page ??= readPage();
@@ -88,10 +88,10 @@ export const getClusterStatus: Route = {
   path: '/v1/cluster/status',
   needs: ANY_USER,
   tag: 'Cluster',
-  summary: 'What all nodes report, and whether all is well',
+  summary: 'Get the status of all nodes and the health of the cluster',
   answers: {
     200: jsonAnswer(
-      'As `quoin cluster status --json` prints it.',
+      'The same document that `quoin cluster status --json` prints.',
       objectOf({
         name: TEXT,
         epoch: { type: ['integer', 'null'] },
@@ -124,11 +124,11 @@ export const getClusterRates: Route = {
   path: '/v1/cluster/rates',
   needs: 'info',
   tag: 'Cluster',
-  summary: 'Requests of all nodes in the last hour, and how long they took',
-  query: { after: about(COUNT, 'Only steps after this time, the `toMs` of an earlier answer.') },
+  summary: 'Get the request rates and latencies of all nodes for the last hour',
+  query: { after: about(COUNT, 'Only steps after this time, the `toMs` of an earlier response.') },
   answers: {
     200: jsonAnswer(
-      'Sums over all nodes, for each second. Each list has an entry for each step.',
+      'Rates per second, summed over all nodes. Each list has an entry for each step.',
       objectOf({
         stepMs: COUNT,
         fromMs: COUNT,
@@ -157,10 +157,10 @@ export const getBucketUsage: Route = {
   path: '/v1/cluster/usage',
   needs: EACH_OPERATION,
   tag: 'Cluster',
-  summary: 'The keys and bytes of each bucket',
+  summary: 'Get the key count and size of each bucket',
   answers: {
     200: jsonAnswer(
-      'A figure is absent when the user may not see it, or the bucket does not answer.',
+      'A value is absent if the user may not see it, or if the bucket does not respond.',
       objectOf({ buckets: listOf(objectOf({ name: TEXT, 'keys?': COUNT, 'dataBytes?': COUNT })) }),
     ),
   },
@@ -195,7 +195,7 @@ export const getSlowLog: Route = {
   path: '/v1/cluster/slowlog',
   needs: 'slowlog|get',
   tag: 'Cluster',
-  summary: 'The latest slow Redis commands of all nodes',
+  summary: 'List the latest slow Redis commands of all nodes',
   answers: {
     200: jsonAnswer(
       'The newest command comes first.',

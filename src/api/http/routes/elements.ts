@@ -86,7 +86,7 @@ export const listElements: Route = {
     'key!': TEXT,
     'type!': oneOf(COLLECTION_TYPES),
     limit: COUNT,
-    cursor: about(TEXT, 'From the page before. In a list or a sorted set it is an index.'),
+    cursor: about(TEXT, 'The cursor from the previous page. For a list or a sorted set it is an index.'),
     reverse: about(FLAG, 'Begin with the last element of a sorted set or a stream.'),
   },
   answers: {
@@ -138,7 +138,7 @@ export const changeElements: Route = {
   needs: EACH_OPERATION,
   tag: 'Keys',
   summary: 'Run commands on one collection in a transaction, if it has not changed',
-  query: { 'version!': about(TEXT, 'From a page of its elements.') },
+  query: { 'version!': about(TEXT, 'The version that was returned with a page of the elements.') },
   body: COMMANDS,
   maxBodyBytes: LIMITS.maxListedBytes,
   answers: { 204: { description: 'Done.' } },
@@ -148,7 +148,7 @@ export const changeElements: Route = {
     const text = query.required('version').toString();
     const version = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
     if (!Number.isSafeInteger(version))
-      throw new QuoinError('WRONG_ARGUMENTS', 'version must be one that a page gave');
+      throw new QuoinError('WRONG_ARGUMENTS', 'version must come from a page of elements');
     const commands = parseCommands(body).map((words) => checkCommand(call, bucket, words));
     const key = commands[0]?.key;
     const isOnKey = ({ definition, key: other }: CollectionCall): boolean =>

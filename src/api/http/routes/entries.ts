@@ -17,7 +17,7 @@ function keyOfCursor(query: Query): Buffer | undefined {
   const cursor = query.text('cursor');
   if (cursor === undefined || /^[\w-]*$/.test(cursor))
     return cursor === undefined ? undefined : Buffer.from(cursor, 'base64url');
-  throw new QuoinError('WRONG_ARGUMENTS', 'cursor must be one that a former page gave');
+  throw new QuoinError('WRONG_ARGUMENTS', 'cursor must come from a previous page');
 }
 
 export const listEntries: Route = {
@@ -28,12 +28,12 @@ export const listEntries: Route = {
   summary: 'List keys with their values, in the order of the keys, page by page',
   query: {
     from: about(TEXT, 'The first key.'),
-    to: about(TEXT, 'The key before which the list ends.'),
+    to: about(TEXT, 'The end of the range (exclusive).'),
     prefix: TEXT,
     reverse: about(FLAG, 'Begin with the last key.'),
-    keysOnly: about(FLAG, 'Leave the values out.'),
+    keysOnly: about(FLAG, 'Omit the values.'),
     limit: COUNT,
-    cursor: about(TEXT, 'From the page before.'),
+    cursor: about(TEXT, 'The cursor from the previous page.'),
     ...CONSISTENCY,
   },
   answers: { 200: jsonAnswer('A page, which may be short.', named('Entries')) },

@@ -120,9 +120,9 @@ export const getNextReplicationKey: Route = {
   // This counts as a change because, above `MAX_REPLICAS`, a new replica evicts another.
   isChange: true,
   tag: 'Other replicas',
-  summary: 'The next pair for a replica that is not a Quoin node',
-  query: { replica: about(TEXT, 'Tells replicas of one address apart.') },
-  answers: { 200: jsonAnswer('Both are empty when there is none.', objectOf({ Key: TEXT, Value: TEXT })) },
+  summary: 'Get the next key and value for an external replica',
+  query: { replica: about(TEXT, 'A name that distinguishes replicas at the same address.') },
+  answers: { 200: jsonAnswer('The key and its value. Both are empty if there is nothing to replicate.', objectOf({ Key: TEXT, Value: TEXT })) },
   async handle(call) {
     const pair = await replicaOf(call).next();
     return { Key: pair?.key.toString('utf8') ?? '', Value: pair?.value.toString('utf8') ?? '' };
@@ -135,7 +135,7 @@ export const confirmReplicationKey: Route = {
   needs: 'quoin.backup',
   isChange: true,
   tag: 'Other replicas',
-  summary: 'Such a replica has the pair that it was given',
+  summary: 'Confirm that an external replica has stored the last key and value',
   query: { key: TEXT, value: TEXT, replica: TEXT },
   answers: { 200: DONE },
   handle(call) {

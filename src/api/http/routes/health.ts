@@ -24,8 +24,8 @@ export const getHealth: Route = {
   path: '/healthz',
   needs: ANYBODY,
   tag: 'Node',
-  summary: 'Is the process worth keeping?',
-  answers: { 200: jsonAnswer('Yes.', objectOf({ status: TEXT, phase: TEXT })) },
+  summary: 'Check whether the node is alive',
+  answers: { 200: jsonAnswer('The node is alive.', objectOf({ status: TEXT, phase: TEXT })) },
   handle({ gateway, reply }) {
     const { phase, reason } = gateway.node.status.state();
     if (phase === 'failed') return sendProblem(reply, problemOf(toPhaseErrorCode(phase), reason, 503));
@@ -38,11 +38,11 @@ export const getReadiness: Route = {
   path: '/readyz',
   needs: ANYBODY,
   tag: 'Node',
-  summary: 'May clients be sent here?',
+  summary: 'Check whether the node is ready for clients',
   query: { verbose: about(TEXT, 'Add warnings.') },
   ignoresOtherParameters: true,
   answers: {
-    200: jsonAnswer('Yes.', objectOf({ ready: FLAG, node: TEXT, 'warnings?': listOf(TEXT) })),
+    200: jsonAnswer('The node is ready.', objectOf({ ready: FLAG, node: TEXT, 'warnings?': listOf(TEXT) })),
   },
   handle({ gateway, query, reply }) {
     const { phase, reason } = gateway.node.status.state();
@@ -75,8 +75,8 @@ export const getMetrics: Route = {
   path: '/metrics',
   needs: 'info',
   tag: 'Node',
-  summary: 'Metrics for Prometheus',
-  answers: { 200: { description: 'In the text format.', content: PLAIN } },
+  summary: 'Get metrics for Prometheus',
+  answers: { 200: { description: 'The metrics in the Prometheus text format.', content: PLAIN } },
   async handle({ gateway: { metrics }, reply }) {
     return reply.type(metrics.registry.contentType).send(await metrics.registry.metrics());
   },

@@ -38,7 +38,7 @@ const getDescription: Route = {
   path: '/openapi.json',
   needs: ANYBODY,
   tag: 'Node',
-  summary: 'This description',
+  summary: 'Get this OpenAPI document',
   answers: { 200: jsonAnswer('An OpenAPI document.', { type: 'object' }) },
   handle({ reply }) {
     document ??= JSON.stringify(openApiDocument(ROUTES));

@@ -54,11 +54,11 @@ export const describeKeys: Route = {
   maxBodyBytes: LIMITS.maxListedBytes,
   answers: {
     200: jsonAnswer(
-      'One object for each key, in order. It lacks what the user may not read.',
+      'One object for each key, in order. Fields that the user may not read are omitted.',
       objectOf({
         keys: listOf(
           objectOf({
-            'type?': about(TEXT, 'As TYPE names it: `none` when the key does not exist.'),
+            'type?': about(TEXT, 'The type as TYPE reports it: `none` if the key does not exist.'),
             'size?': about(COUNT, 'The bytes of a string, or the elements of a collection.'),
             'ttlMs?': about(orNull(COUNT), 'Null when the key does not expire.'),
           }),

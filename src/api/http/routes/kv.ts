@@ -144,14 +144,14 @@ export const putKey: Route = {
   tag: 'Keys',
   summary: 'Write a value',
   query: {
-    ttl: about(DURATION, 'Time to live; `0`: for ever. Default: that of the bucket.'),
+    ttl: about(DURATION, 'The time to live, or `0` for no expiry. Default: the TTL of the bucket.'),
     ...W,
     ...TOKEN,
     ...REDIRECT,
   },
   headers: {
     ...IF_MATCH,
-    'If-None-Match': about(TEXT, '`*`: only a key that does not exist.'),
+    'If-None-Match': about(TEXT, 'With `*`, the write fails if the key exists.'),
     ...SESSION,
   },
   body: BYTES,

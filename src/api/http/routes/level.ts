@@ -7,7 +7,7 @@ export const raiseLevel: Route = {
   path: '/v1/cluster/level',
   needs: 'quoin.cluster|raise-level',
   tag: 'Cluster',
-  summary: 'Raise the level to the highest that all nodes speak',
-  answers: { 200: jsonAnswer('The level now, and before.', objectOf({ level: COUNT, levelBefore: COUNT })) },
+  summary: 'Raise the level to the highest that all nodes support',
+  answers: { 200: jsonAnswer('The new level and the previous one.', objectOf({ level: COUNT, levelBefore: COUNT })) },
   handle: ({ gateway }) => gateway.node.admin.level.raise(),
 };

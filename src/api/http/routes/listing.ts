@@ -20,7 +20,7 @@ export const listKeys: Route = {
   needs: 'scan',
   tag: 'Keys',
   summary: 'List keys, page by page',
-  query: { prefix: TEXT, limit: COUNT, cursor: about(TEXT, 'From the page before.'), ...CONSISTENCY },
+  query: { prefix: TEXT, limit: COUNT, cursor: about(TEXT, 'The cursor from the previous page.'), ...CONSISTENCY },
   answers: { 200: jsonAnswer('A page, which may be short or empty.', named('Keys')) },
   async handle({ gateway, path, query }) {
     const bucket = requireBucket(gateway, path.bucket);
@@ -29,7 +29,7 @@ export const listKeys: Route = {
     const limit = query.integer('limit', { min: 1, max: LIMITS.maxListedKeys }, 1000);
     let cursor = query.text('cursor');
     if (cursor !== undefined && !isListCursor(cursor))
-      throw new QuoinError('WRONG_ARGUMENTS', 'cursor must be one that a former page gave');
+      throw new QuoinError('WRONG_ARGUMENTS', 'cursor must come from a previous page');
 
     const keys: Buffer[] = [];
     let sizeBytes = 0;

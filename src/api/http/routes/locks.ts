@@ -43,16 +43,16 @@ export const takeLock: Route = {
   path: '/v1/locks/:bucket',
   needs: EACH_OPERATION,
   tag: 'Keys',
-  summary: 'Take a lock, wait for it, or keep it',
+  summary: 'Acquire a lock, wait for it, or renew its lease',
   query: {
     ...KEY,
-    ttl: about(DURATION, 'For how long the place in the queue is kept, or the lock. Default: 10s.'),
-    wait: about(DURATION, 'How long the answer may wait for the lock. Default: not at all.'),
-    token: about(COUNT, 'Of the place to keep. Default: a new place, at the end of the queue.'),
+    ttl: about(DURATION, 'The lease of the lock or of the queue entry. Default: 10s.'),
+    wait: about(DURATION, 'The maximum time to wait for the lock. Default: no waiting.'),
+    token: about(COUNT, 'The fencing token of the queue entry to renew. Default: a new entry at the end of the queue.'),
   },
   headers: SESSION,
   answers: {
-    200: jsonAnswer('The place in the queue.', objectOf({ token: COUNT, held: FLAG })),
+    200: jsonAnswer('The fencing token of the queue entry, and whether it holds the lock.', objectOf({ token: COUNT, held: FLAG })),
   },
   async handle(call) {
     const { gateway, request } = call;
@@ -70,14 +70,14 @@ export const leaveLock: Route = {
   path: '/v1/locks/:bucket',
   needs: EACH_OPERATION,
   tag: 'Keys',
-  summary: 'Give a lock back, or leave its queue',
-  query: { ...KEY, 'token!': about(COUNT, 'Of the place in the queue.') },
+  summary: 'Release a lock, or leave its queue',
+  query: { ...KEY, 'token!': about(COUNT, 'The fencing token of the queue entry.') },
   answers: { 204: { description: 'Done.' } },
   async handle(call) {
     const { gateway, query, reply } = call;
     query.required('token');
     const { bucket, name, token } = lockOf(call);
     if (await new LockQueue(gateway.node).leave(bucket, name, token)) return reply.code(204).send();
-    throw new QuoinError('LOCK_LOST', 'the token has no place in the queue of this lock any more');
+    throw new QuoinError('LOCK_LOST', 'the token is no longer in the queue of this lock');
   },
 };

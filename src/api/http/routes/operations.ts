@@ -84,12 +84,12 @@ export const runOperations: Route = {
   path: '/v1/kv/:bucket',
   needs: EACH_OPERATION,
   tag: 'Keys',
-  summary: 'Carry out several operations, in linearizable buckets all of them or none',
+  summary: 'Run several operations, atomically in linearizable buckets',
   query: { ...R, ...W, ...TOKEN },
   headers: SESSION,
   body: json(listOf(named('Operation'))),
   maxBodyBytes: LIMITS.maxRequestBytes,
-  answers: { 200: jsonAnswer('In their order.', objectOf({ results: listOf(named('OperationResult')) })) },
+  answers: { 200: jsonAnswer('One result for each operation, in order.', objectOf({ results: listOf(named('OperationResult')) })) },
   checkHead: (call) => {
     headOf(call);
   },

@@ -5,15 +5,15 @@ import { readJson } from '../json.js';
 import { json, jsonAnswer, type Route } from '../route.js';
 import { about, COUNT, listOf, named, objectOf, TEXT } from '../schemas.js';
 
-const SUCCESSOR = objectOf({ 'to?': about(TEXT, 'The node; absent: the best one.') });
+const SUCCESSOR = objectOf({ 'to?': about(TEXT, 'The new primary. Default: the best candidate.') });
 
 export const listPrimaries: Route = {
   method: 'GET',
   path: '/v1/cluster/primaries',
   needs: ANY_USER,
   tag: 'Cluster',
-  summary: 'Who orders the writes to buckets of primary replication',
-  answers: { 200: jsonAnswer('By group.', objectOf({ primaries: listOf(named('Primary')) })) },
+  summary: 'List the primaries for buckets of primary replication',
+  answers: { 200: jsonAnswer('The primary of each group.', objectOf({ primaries: listOf(named('Primary')) })) },
   handle: ({ gateway: { node } }) => ({
     primaries: (node.status.map()?.groups ?? [])
       .filter(({ id }) => id !== 0)
@@ -31,9 +31,9 @@ export const changePrimary: Route = {
   path: '/v1/cluster/primaries/:group',
   needs: 'quoin.cluster|failover',
   tag: 'Cluster',
-  summary: 'Give the place of a primary to another node',
+  summary: 'Fail over to another primary',
   body: json(SUCCESSOR),
-  answers: { 200: jsonAnswer('Who has it now.', objectOf({ group: COUNT, primary: TEXT })) },
+  answers: { 200: jsonAnswer('The new primary.', objectOf({ group: COUNT, primary: TEXT })) },
   async handle({ gateway, path, body }) {
     const group = Number(path.group);
     if (!Number.isInteger(group)) throw new QuoinError('WRONG_ARGUMENTS', 'a group is named by its number');

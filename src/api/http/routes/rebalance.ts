@@ -28,8 +28,8 @@ export const getMoveProgress: Route = {
   path: '/v1/cluster/rebalance',
   needs: ANY_USER,
   tag: 'Cluster',
-  summary: 'How far slots have moved',
-  answers: { 200: jsonAnswer('As this node has seen it.', named('MoveProgress')) },
+  summary: 'Get the progress of slot migration',
+  answers: { 200: jsonAnswer('The progress as this node sees it.', named('MoveProgress')) },
   handle: ({ gateway }) => progressJson(gateway.node.admin.rebalancer.progress),
 };
 
@@ -42,7 +42,7 @@ export const rebalance: Route = {
   body: json(OPTIONS),
   answers: {
     200: jsonAnswer('A dry run: nothing moves.', named('Rebalancing')),
-    202: jsonAnswer('What moves from now on.', named('Rebalancing')),
+    202: jsonAnswer('The migrations that have been started.', named('Rebalancing')),
   },
   async handle({ gateway, body, reply }) {
     const { by = 'slots', dryRun = false } = readJson(OPTIONS, body);
@@ -56,7 +56,7 @@ export const pauseMoves: Route = {
   path: '/v1/cluster/rebalance/pause',
   needs: 'quoin.cluster|pause',
   tag: 'Cluster',
-  summary: 'Let no further slot move',
+  summary: 'Pause slot migration',
   answers: { 200: jsonAnswer('Paused.', PAUSED) },
   async handle({ gateway }) {
     await gateway.node.admin.slots.pause(true);
@@ -69,7 +69,7 @@ export const resumeMoves: Route = {
   path: '/v1/cluster/rebalance/resume',
   needs: 'quoin.cluster|pause',
   tag: 'Cluster',
-  summary: 'Let slots move again',
+  summary: 'Resume slot migration',
   answers: { 200: jsonAnswer('Resumed.', PAUSED) },
   async handle({ gateway }) {
     await gateway.node.admin.slots.pause(false);

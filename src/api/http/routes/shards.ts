@@ -51,8 +51,8 @@ export const listShards: Route = {
   path: '/v1/cluster/shards',
   needs: ANY_USER,
   tag: 'Cluster',
-  summary: 'The shards of a sharded store',
-  answers: { 200: jsonAnswer('In their order.', named('Shards')) },
+  summary: 'List the shards of a sharded store',
+  answers: { 200: jsonAnswer('The shards, in order.', named('Shards')) },
   handle: ({ gateway }) => shardsSeenBy(gateway.node),
 };
 
@@ -63,7 +63,7 @@ export const doubleShards: Route = {
   tag: 'Cluster',
   summary: 'Double or halve the number of shards',
   body: json(objectOf({ shards: listOf(named('Shard')) })),
-  answers: { 202: jsonAnswer('Keys begin to move.', named('Shards')) },
+  answers: { 202: jsonAnswer('Resharding has started.', named('Shards')) },
   handle: async ({ gateway, body, reply }) =>
     reply.code(202).send(await reshard(gateway.node, jsonObject(body))),
 };

@@ -22,7 +22,7 @@ export const getDefault: Route = {
   tag: 'Keys',
   summary: 'Read a value of the default bucket',
   query: { 'key!': TEXT, ...CONSISTENCY, ...R, ...REDIRECT },
-  answers: { 200: { description: 'The value; empty: there is none.', content: PLAIN }, 307: ELSEWHERE },
+  answers: { 200: { description: 'The value, or an empty body if the key does not exist.', content: PLAIN }, 307: ELSEWHERE },
   async handle(call) {
     const { gateway, query, reply } = call;
     const key = checkKey(gateway, query.required('key'));
@@ -63,7 +63,7 @@ export const waitUntilClean: Route = {
   needs: ANY_USER,
   hasNoHead: true,
   tag: 'Node',
-  summary: 'Wait until this node holds no keys that belong to others',
+  summary: 'Wait until this node holds no keys of other shards',
   answers: { 200: DONE },
   async handle({ gateway, reply }) {
     await gateway.node.admin.clean();

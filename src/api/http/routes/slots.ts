@@ -15,7 +15,7 @@ function moveJson({ first, last, from, to }: SlotMovement): Json {
 const MOVES = objectOf({ moves: listOf(named('SlotMove')) });
 const PLAN = objectOf({
   ...OWNED_SLOTS,
-  'epoch?': about(COUNT, 'Of the map that this is planned for: it is refused with another.'),
+  'epoch?': about(COUNT, 'The expected epoch of the cluster map. The request fails at any other epoch.'),
 });
 
 export const getSlots: Route = {
@@ -23,10 +23,10 @@ export const getSlots: Route = {
   path: '/v1/cluster/slots',
   needs: ANY_USER,
   tag: 'Cluster',
-  summary: 'Which group owns which slots',
+  summary: 'List the owners of all slots',
   answers: {
     200: jsonAnswer(
-      'All slots, and those on their way.',
+      'The owners of all slots, and the pending migrations.',
       objectOf({
         epoch: { type: ['integer', 'null'] },
         owners: listOf(named('OwnedSlots')),
@@ -51,7 +51,7 @@ export const moveSlots: Route = {
   tag: 'Cluster',
   summary: 'Move slots to a group',
   body: json(PLAN),
-  answers: { 202: jsonAnswer('All moves that are planned now.', MOVES) },
+  answers: { 202: jsonAnswer('All planned migrations.', MOVES) },
   async handle({ gateway, body, reply }) {
     const { epoch, ...owned } = readJson(PLAN, body);
     const moves = await gateway.node.admin.slots.plan([owned], epoch);

@@ -105,11 +105,11 @@ export const watchKeys: Route = {
   summary: 'Watch the changes of keys',
   hasNoHead: true,
   query: {
-    prefix: about(TEXT, 'Of the keys. Default: all.'),
-    after: about(TEXT, 'The position of a change; 0: begin with the present state. Default: from now on.'),
-    wait: about(DURATION, 'Answer once, in JSON, when there are changes or this time is over.'),
+    prefix: about(TEXT, 'Only keys with this prefix. Default: all keys.'),
+    after: about(TEXT, 'The position to resume after, or 0 to begin with a snapshot. Default: the current position.'),
+    wait: about(DURATION, 'Long-poll: respond once, in JSON, when there are changes or after this time.'),
   },
-  headers: { 'last-event-id': about(TEXT, 'As `after`; browsers send it when they connect again.') },
+  headers: { 'last-event-id': about(TEXT, 'The same as `after`. Browsers send it when they reconnect.') },
   answers: {
     200: {
       description: 'Events until the client ends the stream, each with a change in JSON.',

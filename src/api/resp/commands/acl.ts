@@ -126,7 +126,7 @@ export const acl = container({
   name: 'acl',
   category: 'server',
   since: '6.0.0',
-  summary: 'Who may do what.',
+  summary: 'Manages users and their permissions.',
   flags: ['admin', 'noscript', 'loading', 'stale'],
   inTransaction: 'queued',
   subcommands: [

@@ -216,7 +216,7 @@ export const trackingSubcommands: readonly RunnableSubcommand[] = [
     since: '6.0.0',
     usage:
       '(ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [PREFIX <prefix> ...]] [OPTIN] [OPTOUT] [NOLOOP]',
-    summary: 'Tell this connection when keys change that it has read.',
+    summary: 'Notify this connection when keys that it has read change.',
     answersLater: true,
     run: track,
   },
@@ -225,14 +225,14 @@ export const trackingSubcommands: readonly RunnableSubcommand[] = [
     arity: 3,
     since: '6.0.0',
     usage: '(YES|NO)',
-    summary: 'With OPTIN and OPTOUT: whether the client keeps what the next command reads.',
+    summary: 'With OPTIN or OPTOUT, set whether the keys of the next command are tracked.',
     run: choose,
   },
   {
     name: 'trackinginfo',
     arity: 2,
     since: '6.2.0',
-    summary: 'Return how this connection is told of changes.',
+    summary: 'Return the tracking settings of this connection.',
     run: describe,
   },
   {

@@ -127,7 +127,7 @@ export const client = container({
   name: 'client',
   category: 'connection',
   since: '2.4.0',
-  summary: 'About this connection and the others.',
+  summary: 'Inspects and manages client connections.',
   flags: ['noscript', 'loading', 'stale'],
   inTransaction: 'queued',
   subcommands: [
@@ -200,7 +200,7 @@ export const client = container({
       arity: 3,
       since: '3.2.0',
       usage: '(ON|OFF|SKIP)',
-      summary: 'Whether commands are answered.',
+      summary: 'Set whether the server replies to commands.',
       run: reply,
     },
     {
@@ -234,7 +234,7 @@ export const client = container({
       since: '0.1.0',
       usage: '[DEFAULT | [R <replicas>] [W <replicas>]]',
       summary:
-        'How many replicas must answer reads and have writes, in the eventual buckets of this connection.',
+        'Set the read and write quorums of this connection for eventual buckets.',
       run: quorum,
     },
     {
@@ -260,7 +260,7 @@ export const client = container({
       arity: -3,
       since: '5.0.0',
       usage: '<client-id> [TIMEOUT|ERROR]',
-      summary: 'End the waiting of a client, as by a time-out or with an error.',
+      summary: 'Unblock a blocked client, with a timeout or an error.',
       run(_one, args, server) {
         if (args.length > 2) return SYNTAX_ERROR;
         if (args.length === 2 && !['timeout', 'error'].includes(lower(args[1])))

@@ -167,7 +167,7 @@ export const command = container({
   name: 'command',
   category: 'server',
   since: '2.8.13',
-  summary: 'What commands there are.',
+  summary: 'Describes the available commands.',
   flags: ['loading', 'stale'],
   inTransaction: 'queued',
   bare: (_client, server) => server.table.entries.map(describe),

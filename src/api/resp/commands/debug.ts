@@ -18,7 +18,7 @@ export const debug = container({
       arity: 3,
       since: '1.0.0',
       usage: '<seconds>',
-      summary: 'Answer after this many seconds.',
+      summary: 'Reply after this many seconds.',
       run(_client, args) {
         const seconds = Number(args[0]?.toString('latin1').trim());
         if (args[0]?.length === 0 || !Number.isFinite(seconds) || seconds < 0) {

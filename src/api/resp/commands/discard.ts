@@ -12,7 +12,7 @@ export const discard: ConnectionCommand = {
   flags: ['noscript', 'loading', 'stale', 'fast'],
   category: 'transactions',
   since: '2.0.0',
-  summary: 'Forgets the transaction and the watched keys.',
+  summary: 'Discards the transaction and unwatches all keys.',
   syntax: '',
   complexity: 'O(1)',
   inTransaction: 'immediate',

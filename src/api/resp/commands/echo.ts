@@ -8,7 +8,7 @@ export const echo: ConnectionCommand = {
   flags: ['fast', 'loading', 'stale'],
   category: 'connection',
   since: '1.0.0',
-  summary: 'Answers the message.',
+  summary: 'Returns the given message.',
   syntax: 'message',
   complexity: 'O(1)',
   inTransaction: 'queued',

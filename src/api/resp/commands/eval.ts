@@ -120,10 +120,10 @@ function evalLike(name: string, since: string, summary: string): ConnectionComma
 }
 
 export const evalCommand = evalLike('eval', '2.6.0', 'Runs a script in Lua.');
-export const evalsha = evalLike('evalsha', '2.6.0', 'Runs a script that is known, by its SHA-1.');
-export const evalRo = evalLike('eval_ro', '7.0.0', 'Runs a script in Lua that writes nothing.');
+export const evalsha = evalLike('evalsha', '2.6.0', 'Runs a cached script by its SHA-1.');
+export const evalRo = evalLike('eval_ro', '7.0.0', 'Runs a read-only script in Lua.');
 export const evalshaRo = evalLike(
   'evalsha_ro',
   '7.0.0',
-  'Runs a script that is known, by its SHA-1, and writes nothing.',
+  'Runs a cached read-only script by its SHA-1.',
 );

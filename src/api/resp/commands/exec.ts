@@ -81,7 +81,7 @@ export const exec: ConnectionCommand = {
   flags: ['noscript', 'loading', 'stale'],
   category: 'transactions',
   since: '1.2.0',
-  summary: 'Carries out the transaction: all of it, with nothing in between, or nothing.',
+  summary: 'Executes the queued commands of a transaction atomically.',
   syntax: '',
   complexity: 'What the commands of the transaction cost',
   inTransaction: 'immediate',

@@ -8,7 +8,7 @@ export const functionCommand = container({
   name: 'function',
   category: 'scripting',
   since: '7.0.0',
-  summary: 'Tells that there are no libraries of functions; use EVAL.',
+  summary: 'Reports that there are no function libraries; use EVAL.',
   flags: ['noscript'],
   inTransaction: 'queued',
   subcommands: [

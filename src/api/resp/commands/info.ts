@@ -38,7 +38,7 @@ export const info: ConnectionCommand = {
   flags: ['loading', 'stale'],
   category: 'server',
   since: '1.0.0',
-  summary: 'Answers facts and figures about this node.',
+  summary: 'Returns information and statistics about this node.',
   syntax: '[section...]',
   complexity: 'O(1)',
   inTransaction: 'queued',

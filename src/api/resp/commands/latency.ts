@@ -117,7 +117,7 @@ export const latency = container({
       name: 'doctor',
       arity: 2,
       since: '2.8.13',
-      summary: 'Return what the spikes say.',
+      summary: 'Return a report on the latency spikes.',
       run: (_client, _args, server) => new VerbatimReply(diagnose(server)),
     },
   ],

@@ -13,7 +13,7 @@ export const multi: ConnectionCommand = {
   flags: ['noscript', 'loading', 'stale', 'fast'],
   category: 'transactions',
   since: '1.2.0',
-  summary: 'Begins a transaction: what follows is kept until EXEC.',
+  summary: 'Starts a transaction: later commands are queued until EXEC.',
   syntax: '',
   complexity: 'O(1)',
   inTransaction: 'immediate',

@@ -16,7 +16,7 @@ export const ping: ConnectionCommand = {
   flags: ['fast', 'loading', 'stale'],
   category: 'connection',
   since: '1.0.0',
-  summary: 'Answers PONG, or the message that it was given.',
+  summary: 'Returns PONG, or the given message.',
   syntax: '[message]',
   complexity: 'O(1)',
   inTransaction: 'queued',

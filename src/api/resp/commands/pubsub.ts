@@ -45,7 +45,7 @@ export const pubsub = container({
   name: 'pubsub',
   category: 'pubsub',
   since: '2.8.0',
-  summary: 'What is subscribed to, in the whole cluster.',
+  summary: 'Inspects the subscriptions of the whole cluster.',
   flags: ['pubsub', 'stale'],
   inTransaction: 'queued',
   subcommands: [

@@ -9,7 +9,7 @@ export const quit: ConnectionCommand = {
   flags: ['fast', 'loading', 'stale', 'noscript', 'no_auth'],
   category: 'connection',
   since: '1.0.0',
-  summary: 'Ends the connection after the answers to what was asked before.',
+  summary: 'Closes the connection after all pending replies are sent.',
   syntax: '',
   complexity: 'O(1)',
   inTransaction: 'immediate',

@@ -36,7 +36,7 @@ export const quoinCall: ConnectionCommand = {
   category: 'generic',
   since: '0.3.0',
   summary:
-    'Runs a command on a collection of any bucket; happens once however often it is sent with one STAMP.',
+    'Runs a command on a collection of any bucket; retries with the same STAMP are applied once.',
   syntax: 'bucket [TOKEN token] [STAMP session sequence acknowledged-below version] command arg...',
   complexity: 'That of the command',
   inTransaction: 'refused',

@@ -18,7 +18,7 @@ export const quoinHold: ConnectionCommand = {
   flags: ['write', 'fast'],
   category: 'generic',
   since: '0.3.0',
-  summary: "Gives a lock back as soon as the client's process has ended.",
+  summary: "Releases a lock as soon as the client's process has ended.",
   syntax: 'bucket key token (address|OFF)',
   complexity: 'O(1)',
   inTransaction: 'refused',

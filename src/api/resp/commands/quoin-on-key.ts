@@ -65,7 +65,7 @@ function onKey(
 export const quoinHas = onKey(
   {
     name: 'quoin.has',
-    summary: 'Tells whether any bucket has a key.',
+    summary: 'Returns whether a key exists in the given bucket.',
     syntax: 'bucket key [R replicas]',
   },
   exists,

@@ -23,7 +23,7 @@ export const quoinRead: ConnectionCommand = {
   flags: ['readonly', 'fast'],
   category: 'string',
   since: '0.2.0',
-  summary: 'Returns the value of a key of any bucket; the length alone of one that is long.',
+  summary: 'Returns the value of a key of any bucket; for a long value, only its length.',
   syntax: 'bucket key [R replicas]',
   complexity: 'O(1)',
   inTransaction: 'refused',

@@ -13,7 +13,7 @@ export const quoinRemove: ConnectionCommand = {
   flags: ['write', 'fast'],
   category: 'generic',
   since: '0.2.0',
-  summary: 'Removes a key of any bucket; happens once however often it is sent with one STAMP.',
+  summary: 'Removes a key of any bucket; retries with the same STAMP are applied once.',
   syntax:
     'bucket key [IF any|absent|present|version] [W replicas] [TOKEN token] [STAMP session sequence acknowledged-below version]',
   complexity: 'O(1)',

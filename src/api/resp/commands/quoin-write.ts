@@ -14,7 +14,7 @@ export const quoinWrite: ConnectionCommand = {
   category: 'string',
   since: '0.2.0',
   summary:
-    'Sets a key of any bucket and returns its version; happens once however often it is sent with one STAMP.',
+    'Sets a key of any bucket and returns its version; retries with the same STAMP are applied once.',
   syntax:
     'bucket key value [TTL milliseconds] [IF any|absent|present|version] [W replicas] [TOKEN token] [STAMP session sequence acknowledged-below version]',
   complexity: 'O(1)',

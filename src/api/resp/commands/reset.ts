@@ -12,7 +12,7 @@ export const reset: ConnectionCommand = {
   flags: ['fast', 'loading', 'stale', 'noscript', 'no_auth'],
   category: 'connection',
   since: '6.2.0',
-  summary: 'Makes the connection like a new one.',
+  summary: 'Resets the connection to its initial state.',
   syntax: '',
   complexity: 'O(1)',
   inTransaction: 'immediate',

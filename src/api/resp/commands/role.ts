@@ -44,7 +44,7 @@ export const role: ConnectionCommand = {
   flags: ['noscript', 'loading', 'stale', 'fast', 'admin'],
   category: 'server',
   since: '2.8.12',
-  summary: 'Answers whether this node leads, and who follows or is followed.',
+  summary: 'Returns the replication role of this node, with its replicas or its master.',
   syntax: '',
   complexity: 'O(1)',
   inTransaction: 'queued',

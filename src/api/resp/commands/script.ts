@@ -15,7 +15,7 @@ export const script = container({
   name: 'script',
   category: 'scripting',
   since: '2.6.0',
-  summary: 'Loads scripts, and tells which are known.',
+  summary: 'Manages the script cache.',
   flags: ['noscript', 'stale'],
   inTransaction: 'queued',
   subcommands: [

@@ -10,7 +10,7 @@ export const slowlog = container({
   name: 'slowlog',
   category: 'server',
   since: '2.2.12',
-  summary: 'The latest requests that took long.',
+  summary: 'Inspects the log of slow commands.',
   flags: ['admin', 'loading', 'stale'],
   inTransaction: 'queued',
   subcommands: [

@@ -11,7 +11,7 @@ export const time: ConnectionCommand = {
   flags: ['fast', 'loading', 'stale'],
   category: 'server',
   since: '2.6.0',
-  summary: "Answers this node's wall clock: seconds since 1970 and microseconds.",
+  summary: "Returns this node's wall clock: seconds since 1970 and microseconds.",
   syntax: '',
   complexity: 'O(1)',
   inTransaction: 'queued',

@@ -9,7 +9,7 @@ export const unwatch: ConnectionCommand = {
   flags: ['noscript', 'loading', 'stale', 'fast'],
   category: 'transactions',
   since: '2.2.0',
-  summary: 'Forgets the watched keys.',
+  summary: 'Unwatches all keys.',
   syntax: '',
   complexity: 'O(1)',
   inTransaction: 'queued',

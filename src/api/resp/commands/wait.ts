@@ -48,7 +48,7 @@ export const wait: ConnectionCommand = {
   flags: ['noscript', 'blocking'],
   category: 'generic',
   since: '3.0.0',
-  summary: "Waits until this many followers have the connection's last write; answers how many do.",
+  summary: "Waits until this many followers have the connection's last write; returns how many do.",
   syntax: 'numreplicas timeout',
   complexity: 'O(1)',
   inTransaction: 'refused',

@@ -6,13 +6,13 @@
  * - the target's members fetch the slots (`slot-intake.ts`), while the source keeps serving them;
  * - when most members have nearly all data, the source freezes the slots in its log, and rejects requests for them from then on;
  * - the source sends the slots' metadata, and the target's members fetch the rest;
- * - when most members have everything on disk, the target imports (adopts) the slots in its log;
+ * - when most members have everything on disk, the target imports the slots in its log;
  * - the target reports to group 0, the map names the new owner, and the source forgets the slots in its log.
  *
  * No records are in the logs. So a slot can be of any size, and only recent changes are left to fetch while requests wait.
  *
- * A group does this in each of its logs in turn (`move-order.ts`). The map and the logs determine the next step at any time. So a
- * new leader can continue, and steps can be repeated without harm.
+ * A group does this in each of its logs, one after the other (`move-order.ts`). The map and the logs determine the next step at
+ * any time. So a new leader can continue, and steps can be repeated without harm.
  *
  * Invariants:
  * - a group imports a slot only when its leader and most members with data have all of it on disk. A member that lacks it then
@@ -339,7 +339,7 @@ export class SlotMover {
   /** Handles the source group's offer, which carries the metadata of slots that it has frozen. */
   #receiveOffer(entry: Buffer, nowMs: number): void {
     const adoption = readAdoption(entry);
-    if (adoption === undefined) throw new DecodeError('slots are given by an entry that adopts them');
+    if (adoption === undefined) throw new DecodeError('an offer of slots is not an import entry');
     const { slotTable } = this.#machine;
     // A later freeze would make the members drop the records that the proposed import needs.
     if (this.#proposed.some((moved) => slotTable.moveOf(moved.slot) < moved.move)) return;

@@ -94,7 +94,7 @@ function chosenNode(
   return node;
 }
 
-/** Complaints about keys that contradict the shards. */
+/** Returns issues for keys that contradict the shards. */
 function contradictions(
   { node, advertise, cluster, listen, buckets }: ConfigurationDocument,
   own: ShardNode,

@@ -83,7 +83,7 @@ function documentsIn(text: string, fileName: string): ConfigurationSource[] {
   throw error;
 }
 
-/** A complaint about one shard, with the YAML document that it refers to. */
+/** An issue with one shard, with the YAML document that it refers to. */
 interface Placed {
   readonly source: ConfigurationSource;
   readonly complaint: Complaint;

@@ -9,7 +9,7 @@ const bodySchema = z.strictObject({
   shards: z.array(shardSchema, { error: () => 'must be a list of shards' }),
 });
 
-/** Throws WRONG_ARGUMENTS. */
+/** Parses the shards in a request body. Throws WRONG_ARGUMENTS. */
 export function parseShards(body: unknown): readonly ShardDescription[] {
   const parsed = bodySchema.safeParse(body);
   const complaints = parsed.success

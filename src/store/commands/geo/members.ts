@@ -40,7 +40,7 @@ export const geoadd = defineCommand({
   flags: ['write', 'denyoom'],
   category: 'geo',
   since: '3.2.0',
-  summary: 'Adds members with places on the earth to a sorted set, or moves them.',
+  summary: 'Adds members with geographic locations to a sorted set, or moves them.',
   syntax: 'key [NX|XX] [CH] (longitude latitude member)...',
   complexity: 'O(log N) for each member, in a set of N members',
   validate(args) {
@@ -86,7 +86,7 @@ export const geohash = defineCommand({
   name: 'geohash',
   id: 452,
   arity: -2,
-  summary: 'Returns the places of members as geohash strings.',
+  summary: 'Returns the locations of members as geohash strings.',
   syntax: 'key [member...]',
   execute: ({ keyspace }, args) =>
     placesOf(keyspace, args).map((place) =>

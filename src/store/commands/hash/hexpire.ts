@@ -81,7 +81,7 @@ export const hpersist = defineCommand({
   flags: ['write', 'fast'],
   category: 'hash',
   since: '7.4.0',
-  summary: 'Lets fields never expire.',
+  summary: 'Removes the expiry of fields.',
   syntax: 'key FIELDS numfields field...',
   complexity: 'O(N) for N fields',
   validate: checkFields,

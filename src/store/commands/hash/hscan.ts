@@ -13,7 +13,7 @@ export const hscan = defineCommand({
   flags: ['readonly'],
   category: 'hash',
   since: '2.8.0',
-  summary: 'Walks the fields of a hash bit by bit.',
+  summary: 'Iterates over the fields of a hash.',
   syntax: 'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
   complexity: 'O(COUNT) for each call, O(N) for a whole iteration over N fields',
   validate: (args) => checkCursor(args[1]!),

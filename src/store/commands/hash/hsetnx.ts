@@ -11,7 +11,7 @@ export const hsetnx = defineCommand({
   flags: ['write', 'denyoom', 'fast'],
   category: 'hash',
   since: '2.0.0',
-  summary: 'Sets a field of a hash unless it is there.',
+  summary: 'Sets a field of a hash unless it exists.',
   syntax: 'key field value',
   complexity: 'O(1)',
   execute({ keyspace }, args) {

@@ -41,18 +41,18 @@ export const quoinReserve = defineCommand({
   name: 'quoin.reserve',
   id: 150,
   arity: 3,
-  summary: 'Asks for room for the pieces of a write.',
+  summary: 'Reserves space for the chunks of a write.',
   announcedBytes: (args) => parseCount(args[1]) ?? 0,
   execute: () => OK,
 });
 
-/** quoin.piece key head offset keptMs bytes -> OK. The key only names the slot. */
+/** quoin.piece key metadata offset keptMs bytes -> OK. The key only names the slot. */
 export const quoinPiece = defineCommand({
   ...OF_PIECES,
   name: 'quoin.piece',
   id: 151,
   arity: 6,
-  summary: 'Stores a piece of a string that no key has yet.',
+  summary: 'Stores a chunk of a string that is not assigned to a key yet.',
   execute({ keyspace, nowMs }, [key, head, offsetText, keptText, bytes]) {
     const string = stringOf(keyspace, key!, head!);
     if (string === undefined) return NO_HEAD;
@@ -69,7 +69,7 @@ export const quoinWithPieces: CommandDefinition = defineCommand({
   name: 'quoin.with-pieces',
   id: 152,
   arity: -4,
-  summary: 'Carries out a command whose large arguments have come in pieces.',
+  summary: 'Executes a command whose large arguments have arrived in chunks.',
   onOtherClock([key, header, ...args], aheadMs) {
     const call = decodePiecedCall(header!);
     const translated = encodePiecedCall({ ...call, aheadMs: call.aheadMs + aheadMs });
@@ -79,14 +79,14 @@ export const quoinWithPieces: CommandDefinition = defineCommand({
     control === undefined ? NO_GROUP : control.executeWithPieces(bucketId, args),
 });
 
-/** quoin.drop-pieces key head... -> OK. Chunks that already belong to a key are kept. */
+/** quoin.drop-pieces key metadata... -> OK. Chunks that already belong to a key are kept. */
 export const quoinDropPieces = defineCommand({
   ...OF_PIECES,
   name: 'quoin.drop-pieces',
   id: 153,
   arity: -3,
   flags: ['write'],
-  summary: 'Removes the pieces of a write that was given up.',
+  summary: 'Removes the chunks of an abandoned write.',
   execute({ keyspace }, [key, ...heads]) {
     for (const head of heads) stringOf(keyspace, key!, head)?.discard();
     return OK;

@@ -13,7 +13,7 @@ export const sscan = defineCommand({
   flags: ['readonly'],
   category: 'set',
   since: '2.8.0',
-  summary: 'Walks the members of a set bit by bit.',
+  summary: 'Iterates over the members of a set.',
   syntax: 'key cursor [MATCH pattern] [COUNT count]',
   complexity: 'O(COUNT) for each call, O(N) for a whole iteration over N members',
   validate: (args) => checkCursor(args[1]!),

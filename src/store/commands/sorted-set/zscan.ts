@@ -17,7 +17,7 @@ export const zscan = defineCommand({
   flags: ['readonly'],
   category: 'sorted-set',
   since: '2.8.0',
-  summary: 'Walks the members of a sorted set, with their scores, bit by bit.',
+  summary: 'Iterates over the members of a sorted set, with their scores.',
   syntax: 'key cursor [MATCH pattern] [COUNT count]',
   complexity: 'O(COUNT) for each call, O(N) for a whole iteration over N members',
   validate: (args) => checkCursor(args[1]!),

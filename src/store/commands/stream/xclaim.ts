@@ -149,7 +149,7 @@ export const xclaim: CommandDefinition = defineCommand({
   flags: ['write', 'fast'],
   category: 'stream',
   since: '5.0.0',
-  summary: 'Gives pending entries of a group to another consumer, and returns them.',
+  summary: 'Transfers pending entries of a group to another consumer, and returns them.',
   syntax:
     'key group consumer min-idle-time id... [IDLE milliseconds] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID last-id]',
   complexity: 'O(log N) for each id, with N pending entries',
@@ -214,7 +214,7 @@ export const xautoclaim = defineCommand({
   flags: ['write', 'fast'],
   category: 'stream',
   since: '6.2.0',
-  summary: 'Gives pending entries that have been idle for long enough to another consumer, and returns them.',
+  summary: 'Transfers pending entries that have been idle for long enough to another consumer, and returns them.',
   syntax: 'key group consumer min-idle-time first-id [COUNT count] [JUSTID]',
   complexity: 'O(M log N) for a COUNT of M, with N pending entries',
   validate: (args) => errorIn(parseSearch(args)) ?? refusalOfNames([args[2]!]),

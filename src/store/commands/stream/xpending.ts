@@ -112,7 +112,7 @@ export const xpending = defineCommand({
   flags: ['readonly'],
   category: 'stream',
   since: '5.0.0',
-  summary: 'Returns the entries that consumers of a group have got and not acknowledged.',
+  summary: 'Returns the entries that consumers of a group have received and not acknowledged.',
   syntax: 'key group [[IDLE min-idle-time] first-id last-id count [consumer]]',
   complexity: 'O(N) for N entries that are looked at, or N consumers in the summary',
   validate: (args) => errorIn(parse(args)),
